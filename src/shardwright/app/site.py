@@ -9,6 +9,7 @@ from __future__ import annotations
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from typing import TYPE_CHECKING, Any, Protocol
 
+from shardwright.server.pending_settings import BusSwitch
 from shardwright.server.users import UserLines
 
 if TYPE_CHECKING:
@@ -86,6 +87,12 @@ class Site(Protocol):
         It calls `before_start` once the disks are mounted, and before it starts any server.
         Existing files keep their old settings for now: see `server.pending_settings`.
         """
+
+    def follow_bus(self, switch: BusSwitch) -> None:
+        """Make sure that all servers and their files switch, once any server has, also if this run ends."""
+
+    def renew_bus(self, limits: Mapping[Seat, str]) -> None:
+        """Give these servers `CLOSING_LINKS` for a moment, and then these values again, also if this run ends."""
 
     def save_settings(self, names: Collection[str] | None = None) -> None:
         """Write the pending settings with these names, or all, into the files of all servers."""

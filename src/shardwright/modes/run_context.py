@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
 from contextlib import contextmanager
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass, field
 from typing import TYPE_CHECKING
 
 from shardwright.model.drift import Drift
@@ -54,7 +54,6 @@ class RunContext:
         keys: remembers the keys that the run has seen. The proof fails if they are gone.
         large_keys: what the search before a move has found on each source. A run plans several times, but searches once.
         after_phase: see `PhaseFrame`.
-        after_encryption: is called as soon as the servers encrypt their links as `cluster.yml` says.
     """
 
     transport: Transport
@@ -79,7 +78,6 @@ class RunContext:
     keys: KeyWatch = field(default_factory=KeyWatch)
     large_keys: dict[Seat, list[LargeKey]] = field(default_factory=dict, repr=False)
     after_phase: Callable[[Phase], object] | None = None
-    after_encryption: Callable[[], object] = tuple
 
     @property
     def restarts(self) -> bool:
@@ -119,8 +117,7 @@ class RunContext:
             ApplyError: ``tls-not-renewed`` or ``tls-not-changed``.
         """
         seats = self._managed(seats)
-        tls = replace(self.tls, after_switch=self.after_encryption) if self.tls is not None else None
-        for change in (self.certificates, tls):
+        for change in (self.certificates, self.tls):
             if change is None:
                 continue
             if reviewed is not None and any(str(step) not in reviewed for step in steps_of(change.forecast(seats))):

@@ -17,18 +17,30 @@ from shardwright.engines import Engine, Table, Version, VersionRange, check_sett
 from shardwright.engines.harmful_directives import Effect, effect_of
 from shardwright.engines.settings import UNCHECKED
 from shardwright.engines.values import bytes_of
+from shardwright.model.seat import Seat
+from shardwright.model.wire import Command
 from shardwright.server.appendonly import SWITCHING
 from shardwright.server.config_lines import values_of
 from shardwright.server.modules import is_module_setting
 
 BUS_ENCRYPTION = "tls-cluster"
 """A server that starts with another value than its peers have is cut off from them, and may go on as a primary."""
+BUS_WATCH_SECONDS = 120
+"""So long, a host waits for the first server to switch it."""
 _ADDED = "# pending:"
 """Lists pending settings that have no old line. If the edit is undone, the server that tried them must lose them."""
 _NAMED_LOGIN = "masteruser default"
 """A primary that has no password yet refuses a password alone, but takes any beside a user name."""
 _SWITCHES = ("appendonly", "loadmodule", "port", "tls-port", "tls-auth-clients")
 """Changes of these need a check, too, but the files must have them before the servers."""
+
+
+@dataclass(frozen=True, slots=True)
+class BusSwitch:
+    """The new `value` of `BUS_ENCRYPTION`, and the commands that bring each server there from its old file."""
+
+    value: str
+    commands: Mapping[Seat, Sequence[Command]]
 
 
 @dataclass(frozen=True, slots=True)

@@ -2,12 +2,16 @@
 
 from __future__ import annotations
 
+import os
+import signal
+import subprocess
 from contextlib import contextmanager, suppress
 
 import pytest
 import redis
 from tests.kit.ports import block
 from tests.kit.projects.edits import DEPLOY, KEYS, Edited, reasons
+from tests.kit.projects.environments import SHARDWRIGHT
 from tests.kit.projects.ways_back import HERE, PASSWORDS, WITH_SENTINELS, document, env
 from tests.kit.waiting import wait_for
 
@@ -23,6 +27,7 @@ CACHE = {"settings.maxmemory": "100mb", "settings.maxmemory-policy": "allkeys-lr
 SMALLER = {"settings.maxmemory": "8mb"}
 ALONE = document(HERE, {"mode": "standalone", "hosts.0.instances": 1})
 THREE_SHARDS = document(HERE, {"replicas": 0, "hosts.0.instances": 3})
+BOTH_PORTS = document(THREE_SHARDS, {"tls": {"port_offset": 10, "plain": True}})
 REPLICATED = [pytest.param(HERE, id="cluster"), pytest.param(WITH_SENTINELS, id="sentinel")]
 
 
@@ -240,15 +245,78 @@ def test_the_files_switch_the_encryption_of_the_bus_together_with_the_servers(ed
             wait_for(lambda: "cluster_stats_messages_pong_received" in server.cluster("INFO"), "a peer answers")
 
     edited.begin(THREE_SHARDS)
-    with_tls = document(THREE_SHARDS, {"tls": {"port_offset": 10, "plain": True}})
-    deploy_until(edited, with_tls, TlsChange, "apply")
+    deploy_until(edited, BOTH_PORTS, TlsChange, "apply")
     restart_and_hear_from_peers()
-    deploy_until(edited, with_tls, HostSite, "save_settings", after=True)
+    deploy_until(edited, BOTH_PORTS, HostSite, "save_settings", after=True)
     assert files_with(edited, "tls-cluster yes") == 3
     restart_and_hear_from_peers()
-    edited.deploy(with_tls)
+    edited.deploy(BOTH_PORTS)
     deploy_until(edited, THREE_SHARDS, TlsChange, "apply")
     restart_and_hear_from_peers()
     edited.deploy(THREE_SHARDS)
     assert files_with(edited, "tls-cluster yes") == 0
     assert edited.keys() == KEYS
+
+
+def bus_of_servers(edited):
+    values = []
+    for _, port in edited.addresses():
+        with client(port) as server:
+            values.append(server.config_get("tls-cluster")["tls-cluster"])
+    return values
+
+
+def deploy_until_one_server_switches(edited, fields):
+    send = TlsChange._set
+
+    def to_one_server(change, settings):
+        first = min(settings)
+        if "tls-cluster" not in dict(settings[first]):
+            return send(change, settings)
+        send(change, {first: settings[first]})
+        raise ApplyError("step-refused", "the test ends the run here")
+
+    edited.write(fields)
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr(TlsChange, "_set", to_one_server)
+        assert "the test ends the run here" in edited.types(DEPLOY)[1]
+
+
+@pytest.mark.parametrize(
+    ("before", "after", "value"),
+    [(THREE_SHARDS, BOTH_PORTS, "yes"), pytest.param(BOTH_PORTS, THREE_SHARDS, "no", marks=pytest.mark.long)],
+    ids=["on", "off"],
+)
+def test_the_hosts_finish_a_switch_of_the_bus(edited, before, after, value):
+    edited.begin(before)
+    deploy_until_one_server_switches(edited, after)
+    wait_for(lambda: bus_of_servers(edited) == [value] * 3, "all servers have switched", 120)
+    wait_for(lambda: files_with(edited, "tls-cluster yes") == (3 if value == "yes" else 0), "the files follow", 120)
+    edited.deploy(after)
+    assert edited.keys() == KEYS
+
+
+@pytest.mark.long
+def test_a_stopped_server_starts_with_the_bus_of_its_peers(edited):
+    edited.begin(THREE_SHARDS)
+    service(edited, "stop", edited.first_port)
+    deploy_until(edited, BOTH_PORTS, HostSite, "follow_bus", after=True)
+    assert bus_of_servers(edited) == ["no"] * 3
+    assert files_with(edited, "tls-cluster yes") == 0
+    edited.deploy(BOTH_PORTS)
+    assert files_with(edited, "tls-cluster yes") == 3
+
+
+@pytest.mark.long
+def test_a_run_that_is_killed_while_servers_close_their_links_leaves_them_open(edited):
+    def limit():
+        return server.config_get("cluster-link-sendbuf-limit")["cluster-link-sendbuf-limit"]
+
+    edited.begin(THREE_SHARDS)
+    edited.write(BOTH_PORTS)
+    words, environ = [SHARDWRIGHT, "deploy", edited.directory], {**os.environ, "PASSWORD_A": PASSWORDS["A"]}
+    with client(edited.first_port) as server, subprocess.Popen(words, env=environ, start_new_session=True) as run:
+        while limit() != "1":
+            assert run.poll() is None
+        os.killpg(run.pid, signal.SIGKILL)
+        wait_for(lambda: limit() == "0", "the host has restored the limit", 120)

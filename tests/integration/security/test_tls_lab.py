@@ -2,12 +2,15 @@
 
 from __future__ import annotations
 
+import signal
+import subprocess
+import sys
 from pathlib import Path
 
 import pytest
 from tests.kit.hosts.lab_cluster import Deployed
 from tests.kit.lab import Lab, LabHost
-from tests.kit.projects.environments import CANARY
+from tests.kit.projects.environments import CANARY, ROOT
 from tests.kit.waiting import wait_for
 
 pytestmark = [pytest.mark.long, pytest.mark.lab, pytest.mark.timeout(900)]
@@ -85,3 +88,28 @@ def test_a_running_cluster_takes_tls_and_a_server_starts_again_with_it(lab: Lab,
     assert primary.exec(["systemctl", "restart", "shardwright-trial@6379"]).returncode == 0
     wait_for(lambda: "master_link_status:up" in ask(primary, *own, "INFO", "replication"), limit=60)
     assert cluster.run().proved
+
+
+@pytest.mark.long
+def test_all_hosts_follow_the_first_server_that_switches_its_bus(lab: Lab, tmp_path: Path) -> None:
+    def has_switched(host) -> bool:
+        has_file = "tls-cluster yes" in host.exec(["cat", f"{CONFIG}/6379.conf"]).stdout
+        return has_file and ask(host, "CONFIG", "GET", "tls-cluster", tls=False).endswith("yes")
+
+    hosts = lab.fresh(3)
+    cluster = Deployed(tmp_path, hosts, "redis")
+    assert cluster.run().proved
+    cluster.write(cluster.spec("redis", "tls: {port_offset: 100, plain: true}"))
+    assert "[option-refused]" in cluster.run("cluster", "--limit", hosts[0].name).err
+    ending = ("tests.faults.ends.ending", "kill", "1", "tls-replication", "hosts")
+    killed = subprocess.run(
+        [sys.executable, "-m", *ending, "shardwright", "deploy", "."],
+        cwd=cluster.directory,
+        env={**cluster.environ(), "PYTHONPATH": str(ROOT)},
+        start_new_session=True,
+        timeout=500,
+    )
+    assert killed.returncode == -signal.SIGKILL
+    wait_for(lambda: all(map(has_switched, hosts)), limit=120)
+    result = cluster.run()
+    assert result.proved, result

@@ -295,6 +295,9 @@ class Deploy:
             with context.recording_rotation():
                 context.rotation.admit(self.rewritten, self.session.progress, before_files=True)
             self.session.mode.admit_sentinels(context)
+            # Files that wait for a switch of the bus get the new login too late.
+            if context.rotation.record.changed and self.session.site.switches_together():
+                context.rotation.before_use()
             drop_module_commands(self.losing_modules, context)
 
     def _accept_logins(self, rotation: Rotation) -> None:
@@ -374,8 +377,11 @@ class Deploy:
 
     def deploy_servers(self, context: RunContext, findings: Sequence[Finding]) -> None:
         """Let the mode carry out its plan, and keep the proof. `findings` are added to the report."""
-        save_links = partial(self._save_settings, (BUS_ENCRYPTION,))
-        context = replace(context, after_phase=self._save_taken_settings, after_encryption=save_links)
+        context = replace(context, after_phase=self._save_taken_settings)
+        if context.tls is not None and self.session.installed is not None:
+            context.tls.before_switch = self.session.site.follow_bus
+            context.tls.renew_on_hosts = self.session.site.renew_bus
+            context.tls.after_switch = partial(self._save_settings, (BUS_ENCRYPTION,))
         result = self.session.mode.deploy(context, extra_findings=findings, saved_plan=self.saved_plan)
         # Until a first password is on all servers, the files need the login that open ones take, too.
         if not any(finding.code == "password-open" for finding in result.report.findings):

@@ -7,10 +7,18 @@ from dataclasses import dataclass, field
 from functools import partial
 
 from shardwright.app.hosts.run_hosts import RunHosts
-from shardwright.platforms.hosts.changes.pending_files import awaiting_bus, of_server_files, without_pending
+from shardwright.errors import PlanError
+from shardwright.platforms.hosts.changes.pending_files import (
+    awaiting_bus,
+    of_server_files,
+    runs_with_old_bus,
+    without_pending,
+)
 from shardwright.platforms.hosts.changes.plan import Change
+from shardwright.platforms.hosts.control.cluster_bus import follow_bus
 from shardwright.platforms.hosts.control.host_access import HostInspection
-from shardwright.server.pending_settings import BUS_ENCRYPTION
+from shardwright.platforms.hosts.control.host_shell import HostShell
+from shardwright.server.pending_settings import BUS_ENCRYPTION, BusSwitch
 
 TITLE = "Save settings"
 
@@ -36,9 +44,39 @@ class PendingSettings:
         due = without_pending(wanted, *host.blueprint_and_state)
         if due != wanted:
             self._waiting.add(host.spec.name)
-        if late := awaiting_bus(due, *host.blueprint_and_state):
+        late = awaiting_bus(due, *host.blueprint_and_state)
+        if late and self.switches_bus():
             self._awaiting_bus[host.spec.name] = late
-        return [change for change in due if change not in late]
+            return [change for change in due if change not in late]
+        return due
+
+    def switches_bus(self) -> bool:
+        """Whether running servers are to turn the encryption of their bus on or off."""
+        return any(runs_with_old_bus(*host.seen) for host in self.hosts.included if host.seen is not None)
+
+    def bus_refusal(self, left_out: Sequence[str]) -> PlanError | None:
+        """The error for a switch of the bus in which a host would not take part."""
+        absent = ", ".join(left_out)
+        if not absent or not self.switches_bus():
+            return None
+        text = (
+            f"turning TLS on or off needs all hosts, but this run lacks {absent}: a server that keeps its old file is "
+            "cut off from the others, and loses the writes that it takes"
+        )
+        return PlanError("option-refused", text, hint="leave out --limit and --exclude")
+
+    def follow_bus(self, shell: HostShell, switch: BusSwitch) -> None:
+        """See `Site.follow_bus`."""
+        environment = self.hosts.session.environment
+        places = {seat: environment.addresses.endpoint(seat) for seat in switch.commands}
+
+        def start(host: HostInspection) -> tuple[()]:
+            files = self._awaiting_bus.get(host.spec.name, ())
+            follow_bus(shell, host, switch, files, places, environment.spec.security.login)
+            return ()
+
+        self.hosts.session.require_lock()
+        self.hosts.on_each(start, [host for host in self.hosts.included if host.seen is not None])
 
     def save(self, names: Collection[str] | None) -> None:
         """See `Site.save_settings`."""

@@ -43,6 +43,7 @@ from shardwright.platforms.hosts.changes.removal import (
     unused_certificates,
 )
 from shardwright.platforms.hosts.control.bus_prober import ShellProber
+from shardwright.platforms.hosts.control.cluster_bus import renew_bus
 from shardwright.platforms.hosts.control.compare import compare, merged_drift
 from shardwright.platforms.hosts.control.connections import Connections
 from shardwright.platforms.hosts.control.deployment_id import write_deployment_id
@@ -67,6 +68,7 @@ from shardwright.platforms.hosts.state.running_instances import is_running
 from shardwright.platforms.hosts.state.stale_sentinels import saved_roles, stale_sentinels
 from shardwright.platforms.hosts.takeover.old_servers import awaiting_takeover
 from shardwright.ports import Fault
+from shardwright.server.pending_settings import BusSwitch
 from shardwright.server.restore_access import is_restoring
 from shardwright.server.users import UserLines
 from shardwright.spec.model import HostSpec
@@ -284,6 +286,7 @@ class HostSite(RunHosts):
         shared = (
             stale_sentinels(starmap(saved_roles, seen)),
             older_engines(starmap(host_engine, seen)),
+            self.pending.bus_refusal(self._left_out) if not own else None,
             empty_start(seen) if needs_own_data else None,
             *saved_layout.other_bus_ports(spec, data),
             *saved_layout.other_addresses(spec, seen),
@@ -442,6 +445,19 @@ class HostSite(RunHosts):
                 before_start()
                 self._end_pause_of_stop()
             self.change(stage.value, partial(due_changes, stage))
+
+    def follow_bus(self, switch: BusSwitch) -> None:
+        """See `Site.follow_bus`."""
+        self.pending.follow_bus(self._shell, switch)
+
+    def renew_bus(self, limits: Mapping[Seat, str]) -> None:
+        """See `Site.renew_bus`."""
+
+        def renew(host: HostInspection) -> tuple[()]:
+            renew_bus(self._shell, host, limits, self.access.spec.security.login)
+            return ()
+
+        self._reached().on_each(renew)
 
     def save_settings(self, names: Collection[str] | None = None) -> None:
         """See `Site.save_settings`."""

@@ -54,6 +54,7 @@ from shardwright.platforms.kubernetes.pod_names import declared_seats, set_name
 from shardwright.platforms.kubernetes.pods import PodState
 from shardwright.platforms.kubernetes.standalone import pods_without_sentinel
 from shardwright.ports import Supervisor
+from shardwright.server.pending_settings import BusSwitch
 from shardwright.server.users import UserLines
 from shardwright.spec.model import ClusterSpec
 
@@ -290,6 +291,12 @@ class PodSite:
             self.platform.prepare(rollout, lambda: ready_nodes(spec, self.image, api, self.nodes), before_start)
         finally:
             self._unchanged = False
+
+    def follow_bus(self, switch: BusSwitch) -> None:
+        """Does nothing: pods must stop for such a change."""
+
+    def renew_bus(self, limits: Mapping[Seat, str]) -> None:
+        """Does nothing: see `follow_bus`."""
 
     def save_settings(self, names: Collection[str] | None = None) -> None:
         """See `Site.save_settings`."""

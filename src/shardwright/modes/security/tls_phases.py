@@ -123,6 +123,11 @@ def tls_phases(changes: Sequence[Change]) -> tuple[Phase, ...]:
     return (*known, *ports, *(_renewing(changes) if ports or _has_old_links(changes) else ()))
 
 
+def from_old_file(change: Change) -> tuple[Settings, ...]:
+    """The settings that switch the bus of this server, in their order, even if it has restarted since the plan."""
+    return (_open_tls(change), _encrypt(change)) if change.encrypts else (_decrypt(change),)
+
+
 def _has_old_links(changes: Iterable[Change]) -> bool:
     """Whether a replica still replicates from a port that its primary no longer uses for that."""
     ports = {_number(c.wants, "tls-port" if _encrypted(c.wants) else "port") for c in changes}

@@ -26,6 +26,7 @@ from shardwright.modes.security.tls_phases import (
     LINKS,
     SET_LIVE,
     Change,
+    from_old_file,
     port_hazards,
     refuse_unknown_settings,
     tls_phases,
@@ -33,7 +34,7 @@ from shardwright.modes.security.tls_phases import (
 from shardwright.ports import Answer, Clock, Command, ReplyError, Transport
 from shardwright.server.commands import config_set, config_set_all
 from shardwright.server.load import clients_at
-from shardwright.server.pending_settings import BUS_ENCRYPTION
+from shardwright.server.pending_settings import BUS_ENCRYPTION, BUS_WATCH_SECONDS, BusSwitch
 from shardwright.server.replies import number, parse_fields, parse_settings, text_of
 from shardwright.waiting import Wait
 
@@ -58,7 +59,9 @@ class TlsChange:
         reconnect: closes the run's connections. New ones are encrypted if possible.
         served: asks servers for the certificate that they present; None if `cluster.yml` has no TLS.
         writes_files: whether the same run updates the servers' files. If not, nothing is changed.
+        before_switch: lets the hosts finish the switch of the cluster bus if this run does not.
         after_switch: writes the files that had to wait for the switch of the cluster bus.
+        renew_on_hosts: see `Site.renew_bus`. Without it, the commands go through the transport.
     """
 
     transport: Transport
@@ -67,7 +70,9 @@ class TlsChange:
     reconnect: Callable[[], None]
     served: Callable[[Collection[Seat]], Mapping[Seat, str]] | None = None
     writes_files: bool = True
+    before_switch: Callable[[BusSwitch], object] = id
     after_switch: Callable[[], object] = tuple
+    renew_on_hosts: Callable[[Mapping[Seat, str]], object] | None = None
 
     def forecast(self, seats: Iterable[Seat]) -> tuple[Phase, ...]:
         """The phases that a deploy carries out once the hosts have the certificates.
@@ -101,13 +106,18 @@ class TlsChange:
             ObservationError: ``nodes-silent``: a server runs, but takes no commands.
             PlanError: ``lock-lost``.
         """
-        phases = tls_phases(self._changes(seats)) if self.writes_files else ()
+        if not self.writes_files:
+            return
+        changes = self._changes(seats)
+        phases = tls_phases(changes)
         if phases:
             refuse_blocked(self.transport, seats)
         if not any(map(_switches_bus, phases)):
             self.after_switch()  # an earlier run may have ended between the servers and the files
         for phase in phases:
             switches = _switches_bus(phase)
+            if switches:
+                self._announce_switch(phase, changes)
             with postponed(SWITCH_SECONDS) if switches else nullcontext():
                 with frame.running(phase):
                     self._carry_out(phase)
@@ -115,6 +125,22 @@ class TlsChange:
                     self.after_switch()
         if phases:
             self.reconnect()
+
+    def _announce_switch(self, phase: Phase, changes: Iterable[Change]) -> None:
+        seats = {step.node for step in phase.steps}
+        switching = [change for change in changes if change.seat in seats]
+        commands: dict[Seat, list[Command]] = {}
+        for change in switching:
+            for settings in from_old_file(change):
+                commands.setdefault(change.seat, []).extend(_commands(settings.items()))
+        began = self.clock.now()
+        self.before_switch(BusSwitch("yes" if switching[0].encrypts else "no", commands))
+        # The first host must still be watching when the servers switch.
+        if (took := self.clock.now() - began) > BUS_WATCH_SECONDS / 2:
+            text = f"{phase.name}: the hosts took {took:.0f} s to get ready, wanted {BUS_WATCH_SECONDS / 2:g} s at most"
+            raise ApplyError(
+                "tls-not-changed", text, hint="no server has switched; check the hosts' load, and deploy again"
+            )
 
     def _carry_out(self, phase: Phase) -> None:
         if refusals := self._send(phase):
@@ -155,6 +181,9 @@ class TlsChange:
         """Send the steps to all servers at the same moment. Returns the error message of each server that refused."""
         steps = [step for step in phase.steps if isinstance(step, ChangeTls)]
         before = self._read([step for step in steps if step.temporary])
+        if before and self.renew_on_hosts is not None:
+            self.renew_on_hosts({seat: dict(pairs).get(LINKS, "0") for seat, pairs in before.items()})
+            return {}
         try:
             return self._set({step.node: step.settings for step in steps})
         finally:

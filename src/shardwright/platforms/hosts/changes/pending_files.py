@@ -65,21 +65,23 @@ def switches_servers(blueprint: Blueprint, state: HostState) -> bool:
 def awaiting_bus(changes: Sequence[Change], blueprint: Blueprint, state: HostState) -> list[Change]:
     """Those of the changes that must wait until the running servers turn the encryption of their bus on or off.
 
-    These are their files, and the guard, which asks their peers in the same way. None can wait if this run has to start a
-    server on the host, or renames the host: both need the new guard.
+    These are the existing files of all servers, and the guard, which asks their peers in the same way. The guard can't
+    wait if this run renames the host: the old one would start no server.
     """
-    paths = {server.config for server in blueprint.servers}
-    for file in blueprint.files:
-        if file.path in paths and not _switches_bus(_edit_of(file, blueprint, state)):
-            return []
-    if not paths or any(isinstance(change.action, RenameMark) for change in changes):
-        return []
-    paths.add(blueprint.guard)
+    paths = {file.path for file in blueprint.files if _switches_bus(_edit_of(file, blueprint, state))}
+    if paths and not any(isinstance(change.action, RenameMark) for change in changes):
+        paths.add(blueprint.guard)
     return [change for change in changes if isinstance(change.action, File) and change.action.path in paths]
 
 
+def runs_with_old_bus(blueprint: Blueprint, state: HostState) -> bool:
+    """Whether the file of a running server is to turn the encryption of its bus on or off."""
+    edits = (_edit_of(file, blueprint, state) for file in blueprint.files)
+    return any(edit is not None and edit.running and _switches_bus(edit) for edit in edits)
+
+
 def _switches_bus(edit: FileChange | None) -> bool:
-    if edit is None or not edit.running or not edit.before:
+    if edit is None or not edit.before:
         return False
     return values_of(edit.before).get(BUS_ENCRYPTION) != values_of(edit.wanted).get(BUS_ENCRYPTION)
 

@@ -60,6 +60,11 @@ class HostShell:
 
         return in_turn(host, attempt, self.progress)
 
+    def as_command(self, script: str) -> str:
+        """A command with which another script on the host runs this one as a `change`, under the same lock."""
+        stdin = bootstrap.root_input(self._change, bootstrap.Root(), f"{script}\n{bootstrap.COMPLETE}")
+        return f"printf %s {shlex.quote(stdin)} | {bootstrap.COMMAND}"
+
     def _work(self, host: HostSpec) -> list[Work]:
         try:
             output = self.read(host, file_work.work_script(self._data_root), seconds=file_work.SECONDS)
