@@ -88,6 +88,11 @@ def test_a_reverted_change_of_password_is_proved() -> None:
     assert unexcused(Case("second password", 4, Way.KILL, Crash.NONE, reverted=True)) == {}
 
 
+def test_a_growth_that_is_killed_in_its_first_slot_can_be_reverted() -> None:
+    first_keys = 1 + [effect.name for effect in effects_of(BY_KEY)].index("MIGRATE")
+    assert unexcused(Case(BY_KEY, first_keys, Way.KILL, Crash.NONE, reverted=True)) == {}
+
+
 # The judge can fail: each of these takes one safeguard out of the product.
 
 

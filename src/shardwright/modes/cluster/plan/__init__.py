@@ -115,7 +115,7 @@ def _phases(topology: Topology, state: ClusterState) -> tuple[list[Phase | None]
     move, many = reshard_phase(topology, state, assignment, handed)
     room = higher_limit_phase(topology, state) if move or handed else None
     drained = replicate_drained_phase(topology, state, assignment)
-    dismiss, emptied = remove_spares_phase(topology, state)
+    dismiss, emptied = remove_spares_phase(topology, state, handed)
     succeed = allow_replica_migration_phase(topology, state, (closing, move))
     rolled = rolling_restart(topology, state, assignment)
     joining = introduce or gathering

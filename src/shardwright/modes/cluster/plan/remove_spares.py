@@ -7,19 +7,28 @@ spare a new ID that no node knows, and `forget` removes the old one.
 
 from __future__ import annotations
 
+from collections.abc import Container
+
 from shardwright.model.hazard_kind import HazardKind
 from shardwright.model.plan import Hazard, Phase, Reset, Until
+from shardwright.model.seat import Seat
 from shardwright.modes.cluster.observation import Role
 from shardwright.modes.cluster.state import ClusterState, NodeState
 from shardwright.modes.cluster.topology import Topology
 
 
-def remove_spares_phase(topology: Topology, state: ClusterState) -> tuple[Phase | None, tuple[Hazard, ...]]:
-    """Reset the spares that are in the cluster, with a hazard for each that has keys of slots that it does not own."""
+def remove_spares_phase(
+    topology: Topology, state: ClusterState, receiving: Container[Seat]
+) -> tuple[Phase | None, tuple[Hazard, ...]]:
+    """Reset the spares that are in the cluster, with a hazard for each that has keys of slots that it does not own.
+
+    `receiving` are the targets of open slots. They own these first, and then give them away with their keys.
+    """
     members = spare_members(topology, state)
     if not members or topology.down:
         return None, ()
-    steps = tuple(Reset(node.seat, _keys(node)) for node in members)
+    keys = {node.seat: 0 if node.seat in receiving else _keys(node) for node in members}
+    steps = tuple(Reset(node.seat, keys[node.seat]) for node in members)
     hazards = tuple(
         Hazard(
             HazardKind.RESETS_NONEMPTY_NODE,
@@ -27,7 +36,7 @@ def remove_spares_phase(topology: Topology, state: ClusterState) -> tuple[Phase 
             f"cluster.yml no longer needs {node.seat}, which still has {_keys(node):,} keys of slots that it does not own",
         )
         for node in members
-        if _keys(node)
+        if keys[node.seat]
     )
     return Phase("remove spares", steps, Until.EMPTY, 30.0), hazards
 
