@@ -2,13 +2,13 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
 from dataclasses import replace
 from typing import Any
 
 import pytest
 from tests.kit.fake_cluster.cluster import FakeCluster
 from tests.kit.fake_cluster.lock import FakeLock
+from tests.kit.fake_runs.drills import FakeLoad
 from tests.kit.simulation.simulations import CALM, judge
 from tests.kit.simulation.strategies import Network
 from tests.kit.traffic.accounting import FakeClient
@@ -21,20 +21,6 @@ from shardwright.modes.cluster.control import drill as drilling
 from shardwright.modes.cluster.control.drill import Drill, drill
 from shardwright.modes.drills.control import writers as drill_writes
 from shardwright.modes.run_context import RunContext
-
-
-class FakeLoad:
-    """Writers that work while virtual time passes."""
-
-    def __init__(self, cluster: FakeCluster) -> None:
-        self._cluster, self.over = cluster, False
-
-    def start(self, steps: Sequence[Callable[[], None]]) -> None:
-        for step in steps:
-            self._cluster.clock.every(0.01, lambda step=step: not self.over and (step(), True)[1])
-
-    def stop(self) -> None:
-        self.over = True
 
 
 class FakeFault:

@@ -8,6 +8,7 @@ from dataclasses import dataclass, field, replace
 from functools import cache, partial
 from pathlib import Path
 
+from tests.kit.fake_runs.drills import drill_a_host
 from tests.kit.fake_runs.hosts import FakeHosts
 from tests.kit.fake_runs.site import FakeMachine, FakeSession
 
@@ -47,6 +48,8 @@ class Edit:
         passwords: those that the clients try.
         finishes: whether the run can succeed.
         reverts: whether the old file can be deployed afterwards.
+        repeats: whether the same run can follow. A drill refuses a cluster whose primaries are not spread.
+        aftermath: seconds for which the run is meant to keep a host down, even if it has ended.
     """
 
     before: Fields = field(default_factory=dict)
@@ -57,6 +60,8 @@ class Edit:
     passwords: tuple[str, ...] = (OLD,)
     finishes: bool = True
     reverts: bool = True
+    repeats: bool = True
+    aftermath: float = 0.0
 
 
 def hosts(count: int, ports: int = 2, leaving: int = 0) -> list[Fields]:
@@ -112,7 +117,13 @@ def _fail_over(fake: FakeHosts) -> None:
     fake.cluster.clock.sleep(3 * NODE_TIMEOUT)
 
 
-VERBS = {Command.DEPLOY: deploy, Command.APPLY: apply, Command.RESTART: restart, Command.REBOOT: _reboot}
+VERBS = {
+    Command.DEPLOY: deploy,
+    Command.APPLY: apply,
+    Command.RESTART: restart,
+    Command.REBOOT: _reboot,
+    Command.DRILL: drill_a_host,
+}
 _BOTH = {"security": {"password": {"env": "NEW"}, "previous": {"env": "OLD"}}}
 _RETIRED = {"security": {"password": {"env": "NEW"}, "retired": {"env": "OLD"}}}
 _ONLY_NEW = {"security": {"password": {"env": "NEW"}}}
@@ -142,4 +153,7 @@ EDITS = {
     "apply": Edit({"hosts": hosts(4)}, {"shards": 4}, Request(Command.APPLY)),
     "restart": Edit({"engine": REDIS_7}, request=Request(Command.RESTART)),
     "reboot": Edit(request=Request(Command.REBOOT), reverts=False),
+    "drill": Edit(
+        {"security": {"open": True}}, request=Request(Command.DRILL), repeats=False, aftermath=40 + 2 * NODE_TIMEOUT
+    ),
 }

@@ -75,7 +75,9 @@ def cases_of(edit: str, seed: int = 0) -> Iterator[Case]:
     random = Random(f"{edit} {seed}")
     for last in range(1, len(effects_of(edit)) + 1):
         for way, crash in zip(Way, random.sample(list(Crash), 4), strict=True):
-            reverted = not EDITS[edit].finishes or (EDITS[edit].reverts and random.random() < 0.5)
+            reverted = not (EDITS[edit].finishes and EDITS[edit].repeats) or (
+                EDITS[edit].reverts and random.random() < 0.5
+            )
             yield Case(edit, last, way, crash, random.choice((0, 0, 0, 1, 2, 3)), reverted)
 
 
@@ -114,6 +116,9 @@ class Trial:
         """Play the case, and return its flaws."""
         self.run_first()
         assert len(self.effects.log) >= self.case.last, "the run has taken another course"
+        if self.edit.aftermath:
+            self._require_service("after the run")
+            self.clock.sleep(self.edit.aftermath)
         if self.case.crash is not Crash.NONE:
             self.clock.sleep(WATCH)
             # Nobody relies on a new cluster before it has acknowledged a write.
