@@ -10,6 +10,8 @@ from enum import StrEnum
 
 DEFAULT = "default"
 """The user of clients that log in without a user name."""
+OPERATOR, REPLICA = "shardwright", "shardwright-replica"
+"""The users that `adopt` may add. Until its takeover, the files of a server lack them."""
 MEMBER_PREFIX = "shardwright:member:"
 """How the names begin under which the members of one deployment log in to each other."""
 
@@ -39,6 +41,7 @@ class AuthState:
         unnamed_of: users other than `default` that accept passwords that are not in `cluster.yml`.
         replica: whether the server is a replica.
         uses_previous: whether it logs in to its peers as the right user, with a previous password that stays valid.
+        has_adopted_login: whether it is to replicate as `REPLICA`, but has another login that stays valid.
     """
 
     takes: frozenset[Credential]
@@ -51,6 +54,7 @@ class AuthState:
     unnamed_of: frozenset[str] = frozenset()
     replica: bool = False
     uses_previous: bool = field(default=False, compare=False)
+    has_adopted_login: bool = field(default=False, compare=False)
 
     @property
     def open(self) -> bool:

@@ -30,6 +30,8 @@ LIST_FUNCTIONS: Command = ("FUNCTION", "LIST", "WITHCODE")
 
 RELEASE_WRITES: Command = ("CLIENT", "UNPAUSE")
 REWRITE_CONFIGURATION: Command = ("CONFIG", "REWRITE")
+SAVE_USERS: Command = ("ACL", "SAVE")
+"""Fails without an `aclfile`. With one, `REWRITE_CONFIGURATION` saves no users."""
 START_REPLICATION = "PSYNC"
 WHOLE_DATABASES = ("FLUSHALL", "FLUSHDB", "SWAPDB")
 """The commands that change all keys of a database without naming them."""

@@ -13,11 +13,11 @@ from dataclasses import replace
 
 from shardwright.engines.acl_roles import Role
 from shardwright.errors import ObservationError
-from shardwright.model.auth_state import DEFAULT, AuthState, Credential, alone
+from shardwright.model.auth_state import DEFAULT, REPLICA, AuthState, Credential, alone
 from shardwright.model.secret import Secret
 from shardwright.model.wire import Command, Reply, ReplyError
 from shardwright.server import users
-from shardwright.server.accounts import User, hash_of, users_of
+from shardwright.server.accounts import User, hash_of, hashes_of, users_of
 from shardwright.server.commands import acl_set_user, config_set
 from shardwright.spec.model import Security, UserSpec
 
@@ -61,7 +61,17 @@ def standing(replies: Sequence[Reply], security: Security) -> AuthState:
         kept=written == (security.password.reveal() if security.password else ""),
         replica=_is_replica(replies[4]),
         uses_previous=is_previous_login(security.member_user(Role.REPLICATION), user, auth),
+        has_adopted_login=_is_adopted_login(security, user or DEFAULT, auth),
     )
+
+
+def _is_adopted_login(security: Security, name: str, password: str) -> bool:
+    if name == REPLICA or security.member_user(Role.REPLICATION).name != REPLICA:
+        return False
+    user = next((one for one in (security.default, *security.others) if one.name == name), None)
+    if user is None or not User(name, user.enabled, open=False, rules=" ".join(user.rules)).replicates:
+        return False
+    return hash_of(Secret(password)) in hashes_of(user) if password else security.open
 
 
 def is_previous_login(wanted: UserSpec, name: str, password: str) -> bool:

@@ -7,7 +7,9 @@ from __future__ import annotations
 
 import hashlib
 import shutil
+import subprocess
 from collections.abc import Iterator
+from contextlib import suppress
 from pathlib import Path
 
 import pytest
@@ -256,3 +258,45 @@ def test_servers_as_bitnami_runs_them_are_refused_with_the_way_by_import(made: C
     places = AnnouncedAddresses()
     with pytest.raises(ObservationError, match=wanted):
         look_at_cluster(places.seat_at("127.0.0.1", primary, 0), places, "taken", None, None)
+
+
+@pytest.mark.long
+@releases("valkey-9.1")
+def test_a_server_may_restart_between_apply_and_its_takeover(made: Configured) -> None:
+    ports = made.ports[:3]
+    lines = (
+        f"requirepass {WORD}",
+        f"masterauth {WORD}",
+        'rename-command FLUSHALL ""',
+        'rename-command RESTORE-ASKING ""',
+    )
+    for port in ports:
+        made.start(port, *lines, *[f"replicaof 127.0.0.1 {ports[0]}"] * (port != ports[0]))
+    for port in ports[1:]:
+        linked(at(port, password=WORD))
+    for port in ports:
+        watch = (f"sentinel monitor old 127.0.0.1 {ports[0]} 2", f"sentinel auth-pass old {WORD}")
+        made.start(port + 20_000, *watch, sentinel=True)
+    whole = {"slaves": 2, "sentinels": 3}.items()
+    wait_for(lambda: all(at(port + 20_000).info()["master0"].items() >= whole for port in ports), "all have met", 60)
+    assert "adds the user shardwright-replica" in made.adopt(ports[0] + 20_000, *LOGIN, env=ENV).output
+    succeeds(made, "apply", "--allow", "disconnects-clients")
+
+    replica = at(ports[1], password=WORD)
+    assert replica.config_get("masterauth") == {"masterauth": WORD}
+    before = replica.info("server")
+    replica.shutdown()
+    operator = at(
+        ports[1], username="shardwright", password=(made.home / "secrets/shardwright.password").read_text().strip()
+    )
+    with subprocess.Popen([before["executable"], before["config_file"]]) as again:
+        try:
+            wait_for(lambda: is_linked(operator), "the login of the Sentinels works", 60)
+        finally:
+            again.kill()
+
+
+def is_linked(replica: redis.Redis) -> bool:
+    with suppress(redis.ConnectionError):
+        return replica.info("replication")["master_link_status"] == "up"
+    return False

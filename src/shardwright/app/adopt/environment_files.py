@@ -7,8 +7,9 @@ import tempfile
 from collections.abc import Mapping
 from pathlib import Path
 
-from shardwright.app.adopt.users import OPERATOR, REPLICA, SECRETS
+from shardwright.app.adopt.users import SECRETS
 from shardwright.errors import PlanError, SpecError
+from shardwright.model.auth_state import OPERATOR, REPLICA
 from shardwright.model.secret import Secret
 from shardwright.spec.load import loads
 from shardwright.spec.model import ClusterSpec

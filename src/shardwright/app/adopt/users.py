@@ -16,7 +16,7 @@ from shardwright.app.adopt.details import Details, renamed_error
 from shardwright.app.adopt.losses import left_out
 from shardwright.engines.acl_roles import Role, acl_rules, grants, is_selector, split_rules
 from shardwright.errors import PlanError
-from shardwright.model.auth_state import DEFAULT
+from shardwright.model.auth_state import DEFAULT, OPERATOR, REPLICA
 from shardwright.model.login import Login
 from shardwright.model.loss import Loss
 from shardwright.model.report import Finding, Severity
@@ -29,7 +29,6 @@ from shardwright.spec.checks.users import is_user_name
 
 SECRETS = "secrets"
 """The directory of the files, beside cluster.yml."""
-OPERATOR, REPLICA = "shardwright", "shardwright-replica"
 """The users that may be added."""
 _NEEDED = frozenset({"auth", "ping", "role", "replconf"})
 """Commands that running servers must have, besides those that `read_details` sends."""
@@ -305,5 +304,5 @@ def _add(name: str, role: Role, access: Access, result: AdoptedUsers) -> None:
     if existing is None:
         task = "manage the servers" if role is Role.OPERATOR else "replicate"
         text = f"cluster.yml adds the user {name} with a new password: no known login has all rights to {task}"
-        hint = "verify fails until apply or deploy has created it; a server forgets it at a restart until its takeover"
+        hint = "verify fails until apply or deploy has created it"
         result.notes.append(Finding("adopt-adds-user", Severity.WARNING, name, text, hint))

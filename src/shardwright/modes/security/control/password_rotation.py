@@ -167,7 +167,12 @@ class Rotation:
 
     def _use(self, standings: Mapping[Seat, AuthState]) -> Phase | None:
         login = self.security.replication
-        return use_phase(standings, login.user) if login is not None else None
+        changing = {seat: one for seat, one in standings.items() if not self._keeps_login(one)}
+        return use_phase(changing, login.user) if login is not None else None
+
+    def _keeps_login(self, server: AuthState) -> bool:
+        """A peer that restarts before its takeover lacks the user that `adopt` has added. So only a deploy uses that."""
+        return server.has_adopted_login and not self.writes_files
 
     def admit(self, seats: Iterable[Seat], progress: Progress = no_progress, *, before_files: bool = False) -> bool:
         """Add the users and passwords to all running servers, and make the servers replicate with them.
@@ -227,7 +232,9 @@ class Rotation:
         if not phases or (read is not None and any(str(step) not in read for step in steps_of(phases))):
             return
         unready = {
-            e for e, s in found.standings.items() if (not s.open and wanted - s.takes) or not s.replicates or s.to_set
+            e
+            for e, s in found.standings.items()
+            if (not s.open and wanted - s.takes) or not (s.replicates or self._keeps_login(s)) or s.to_set
         }
         unready |= set(found.unheard)
         if unready:

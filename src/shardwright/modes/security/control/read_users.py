@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 
-from shardwright.model.auth_state import DEFAULT
+from shardwright.model.auth_state import DEFAULT, REPLICA
 from shardwright.model.login import Login
 from shardwright.model.report import Finding, Severity
 from shardwright.model.seat import Seat
@@ -30,6 +30,9 @@ def with_other_password(accounts: Mapping[Seat, Accounts], login: Login | None) 
 
     Their current link may still be up, because it was opened with an older password. It breaks at the next failover.
     """
+    # Adopted servers keep their own login until a deploy. `user_findings` checks that their peers accept it.
+    if login is not None and login.user == REPLICA:
+        accounts = {seat: found for seat, found in accounts.items() if found.login_user == REPLICA}
     wanted = hash_of(login.password if login else None)
     return frozenset(seat for seat, found in accounts.items() if found.login_hash != wanted)
 

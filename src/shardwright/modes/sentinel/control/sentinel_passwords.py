@@ -11,9 +11,10 @@ from dataclasses import dataclass, replace
 
 from shardwright.engines.acl_roles import Role
 from shardwright.errors import ApplyError
-from shardwright.model.auth_state import AuthState, Credential
+from shardwright.model.auth_state import OPERATOR, AuthState, Credential
 from shardwright.model.hazard_kind import HazardKind
 from shardwright.model.plan import Hazard, Phase, Until, steps_of
+from shardwright.model.progress import PhaseProgress
 from shardwright.model.seat import Seat
 from shardwright.model.security_steps import AdmitPassword, LimitUsers, RetirePassword, SetUsers, UsePassword
 from shardwright.model.sentinel_steps import TellPassword
@@ -24,6 +25,7 @@ from shardwright.modes.security.password_phases import can_use_later
 from shardwright.modes.sentinel.commands import PASSWORDS_ASKED, SAVE_SENTINEL, password_commands
 from shardwright.modes.sentinel.sentinel_users import reworded, sentinel_login, sentinel_security
 from shardwright.modes.sentinel.topology import Topology
+from shardwright.server.commands import REWRITE_CONFIGURATION, SAVE_USERS
 from shardwright.server.logins import accepted, is_previous_login, listed_users, valid
 from shardwright.server.replies import parse_settings
 from shardwright.spec.model import Security
@@ -151,8 +153,26 @@ def admit(topology: Topology, context: RunContext, rotation: Rotation, *, before
     while phase := next(admitting_phases(found.standings, rotation, before_files=before_files), None):
         if any(isinstance(step, TellPassword) for step in phase.steps):
             rotation.before_use()
+            _save_added_user(topology, context)
         _carry_out(phase, found, topology, context, rotation)
         found = survey(topology, rotation)
+
+
+def _save_added_user(topology: Topology, context: RunContext) -> None:
+    """If Sentinels are to log in as the user that `adopt` has added, have the servers save it in their own files.
+
+    Otherwise a server that restarts before its takeover would count as down. Each failover rewrites these files, too.
+    """
+    login = sentinel_login(context.security)
+    if login is None or login.user != OPERATOR:
+        return
+    context.require_lock()
+    unsaved = dict.fromkeys(topology.all_servers, "")
+    for command in (SAVE_USERS, REWRITE_CONFIGURATION):
+        answers = context.transport.ask(dict.fromkeys(unsaved, (command,)), timeout=LIMIT)
+        unsaved = {seat: refusal for seat, answer in answers.items() if (refusal := refusal_of(answer))}
+    for seat, refusal in unsaved.items():
+        PhaseProgress(context.progress, "save the users").tell(f"{seat} would lose {OPERATOR} at a restart: {refusal}")
 
 
 def retire(topology: Topology, context: RunContext, rotation: Rotation) -> None:
