@@ -9,6 +9,7 @@ from shardwright.app.executor import execute
 from shardwright.app.health.proof import prove
 from shardwright.app.job import Job
 from shardwright.app.last_copies import refuse_drill
+from shardwright.app.leftovers import undo_killed_run
 from shardwright.app.session import Session
 from shardwright.model.drill import DrillKind, DrillTarget
 from shardwright.model.plan import Phase, Plan
@@ -61,6 +62,7 @@ class _Drill(Job[Break]):
         order = DrillOrder(step.kind, step.target, self._fault, load, session.transport, INTERVAL, session.run_id)
         session.find_servers()
         with session.context() as context:
+            undo_killed_run(session, context, session.found)
             prove(session, session.mode.drill(context, order, extra_findings=session.findings()))
 
     def _fault(self, target: DrillTarget, seconds: float) -> Fault:

@@ -9,6 +9,7 @@ from contextlib import contextmanager
 from dataclasses import replace
 
 from shardwright.adapters.logged_in_socket import logged_in
+from shardwright.app.leftovers import undo_killed_run
 from shardwright.app.session import Session
 from shardwright.backups.control.ask_servers import ask
 from shardwright.backups.sources import Fork, fork_in_pod, fork_on_host
@@ -43,6 +44,7 @@ def undisturbed(session: Session) -> Iterator[RunContext]:
         for finding in warned:
             session.warn(finding.message)
         session.find_servers()
+        undo_killed_run(session, context, warned)
         yield context
 
 

@@ -8,6 +8,7 @@ from functools import partial
 
 from shardwright.app.backup.data_access import connect, finish_restore, unfinished_restore
 from shardwright.app.data_safety.saved_data import sync_append_only_files
+from shardwright.app.leftovers import undo_killed_run
 from shardwright.app.restore.keys import read_rooms
 from shardwright.app.session import Session
 from shardwright.errors import PlanError
@@ -29,6 +30,7 @@ def open_target(session: Session) -> Iterator[Target]:
         for finding in warnings:
             session.warn(finding.message)
         session.find_servers()
+        undo_killed_run(session, context, warnings)
         transport, persistence = context.transport, session.environment.spec.persistence
 
         def find_shards() -> tuple[ShardState, ...]:

@@ -13,7 +13,7 @@ from shardwright.modes.replication.held_servers import COPY_DELAY
 from shardwright.modes.settings.leftovers import leftovers
 from shardwright.ports import Transport
 from shardwright.server.replies import number, parse_fields, parse_settings, text_of
-from shardwright.server.temporary_settings import WRITES_WAIT, configure_commands, undone_by_any_run
+from shardwright.server.temporary_settings import STOPPING, WRITES_WAIT, configure_commands, undone_by_any_run
 
 TIMEOUT = 5.0
 """Time limit in seconds for one answer."""
@@ -50,9 +50,13 @@ def undo_steps(servers: Servers, transport: Transport, *, sharded: bool) -> list
     return steps
 
 
-def undo_leftovers(servers: Servers, context: RepairContext, *, sharded: bool) -> None:
-    """Take the `undo_steps`, as a repair. The proof reports a server that has refused one."""
+def undo_leftovers(servers: Servers, context: RepairContext, *, sharded: bool, ends_stop: bool = True) -> None:
+    """Take the `undo_steps`, as a repair. The proof reports a server that has refused one.
+
+    Without `ends_stop`, the mark of a killed stop stays: by it, `status` names the command that starts the rest.
+    """
     steps = undo_steps(servers, context.transport, sharded=sharded)
+    steps = [step for step in steps if ends_stop or step.setting != STOPPING.name]
     requests: dict[Seat, list[Command]] = {}
     for step in steps:
         requests.setdefault(step.node, []).extend(configure_commands(step))
