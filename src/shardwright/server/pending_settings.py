@@ -27,6 +27,9 @@ BUS_ENCRYPTION = "tls-cluster"
 """A server that starts with another value than its peers have is cut off from them, and may go on as a primary."""
 BUS_WATCH_SECONDS = 120
 """So long, a host waits for the first server to switch it."""
+VETTED = "*"
+"""Among taken settings, it stands for all of which the engine's table alone shows that a server starts with them."""
+_NEED_THE_KERNEL = ("mptcp", "repl-mptcp")
 _ADDED = "# pending:"
 """Lists pending settings that have no old line. If the edit is undone, the server that tried them must lose them."""
 _NAMED_LOGIN = "masteruser default"
@@ -84,6 +87,8 @@ class FileChange:
             return {}  # there is no file, or none that a deploy has written
         names = [*old | new]
         released = set(names if taken is None else map(self._table.canonical, taken))
+        if VETTED in released:
+            released.update(name for name in names if name not in new or self._is_vetted(name))
         # Until the file turns the append-only file on, snapshots are all that a restarted server would have.
         if SWITCHING in self.wanted and _value(new["appendonly"]) == "no" and not _value(new.get("save", ())):
             released.discard("save")
@@ -97,7 +102,7 @@ class FileChange:
                 continue
             if self._must_wait(name, old_lines, new_lines):
                 pending[name] = old_lines
-        if taken is not None and self._gets_first_password:
+        if taken is not None and VETTED not in taken and self._gets_first_password:
             pending["masteruser"] = [_NAMED_LOGIN]
         return pending
 
@@ -106,6 +111,9 @@ class FileChange:
         if "\nmasterauth " not in self.wanted or "\nmasteruser " in self.wanted:
             return False
         return "\nmasterauth" not in self.before or _NAMED_LOGIN in self.before.splitlines()
+
+    def _is_vetted(self, name: str) -> bool:
+        return self._table.get(name) is not None and name not in _NEED_THE_KERNEL
 
     def _must_wait(self, name: str, old: Sequence[str], new: Sequence[str]) -> bool:
         if owner(name) is not None and name not in ("save", "appendfsync"):
@@ -152,6 +160,21 @@ def added_settings(text: str) -> list[str]:
     """The settings that an unfinished deploy was about to add to this file."""
     lists = (line.removeprefix(_ADDED) for line in text.splitlines() if line.startswith(_ADDED))
     return " ".join(lists).split()
+
+
+def eviction_limit(text: str) -> int:
+    """The bytes from which a server with this file evicts keys; 0 if it never does."""
+    values = values_of(text)
+    if values.get("maxmemory-policy", "noeviction").lower() == "noeviction":
+        return 0
+    return bytes_of(values.get("maxmemory", "0")) or 0
+
+
+def assumed_file(wanted: str, old_limit: int) -> str:
+    """`FileChange.before` for data of which only the `eviction_limit` is left. If that falls, evictions are pending."""
+    if _is_raised(str(old_limit), str(eviction_limit(wanted))):
+        return ""
+    return "\n".join(line for line in wanted.splitlines() if not line.lower().startswith("maxmemory-policy "))
 
 
 def has_switch(before: str, wanted: str) -> bool:

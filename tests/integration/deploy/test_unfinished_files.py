@@ -320,3 +320,28 @@ def test_a_run_that_is_killed_while_servers_close_their_links_leaves_them_open(e
             assert run.poll() is None
         os.killpg(run.pid, signal.SIGKILL)
         wait_for(lambda: limit() == "0", "the host has restored the limit", 120)
+
+
+def test_a_lower_maxmemory_after_a_removal_needs_its_consent(edited):
+    edited.begin(document(ALONE, CACHE))
+    keys = fill(edited.first_port)
+    edited.does("shardwright remove . --allow stops-servers")
+    edited.write(document(ALONE, CACHE, SMALLER))
+    assert "evicts-keys" in reasons(edited.types(DEPLOY)[1])
+    assert key_count(edited.first_port) == keys
+    edited.deploy(document(ALONE, CACHE))
+    assert key_count(edited.first_port) == keys
+    assert files_with(edited, "maxmemory-policy allkeys-lru") == 1
+
+
+@pytest.mark.long
+def test_a_backup_undoes_what_a_killed_run_has_left_but_not_the_mark_of_a_stop(edited):
+    edited.begin(ALONE)
+    left = {"repl-ping-replica-period": "3600", "acllog-max-len": "137"}
+    with client(edited.first_port) as server:
+        for pair in left.items():
+            server.config_set(*pair)
+        edited.does("shardwright backup . --to backups --dry")
+        assert server.config_get(*left) == left
+        edited.does("shardwright backup . --to backups")
+        assert server.config_get(*left) == left | {"repl-ping-replica-period": "1"}

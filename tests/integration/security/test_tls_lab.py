@@ -90,7 +90,6 @@ def test_a_running_cluster_takes_tls_and_a_server_starts_again_with_it(lab: Lab,
     assert cluster.run().proved
 
 
-@pytest.mark.long
 def test_all_hosts_follow_the_first_server_that_switches_its_bus(lab: Lab, tmp_path: Path) -> None:
     def has_switched(host) -> bool:
         has_file = "tls-cluster yes" in host.exec(["cat", f"{CONFIG}/6379.conf"]).stdout

@@ -3,7 +3,7 @@
 import pytest
 
 from shardwright.engines import Version, engine_of
-from shardwright.server.pending_settings import FileChange, added_settings
+from shardwright.server.pending_settings import VETTED, FileChange, added_settings, assumed_file
 
 
 def change(old, new, *, running=True):
@@ -47,3 +47,19 @@ def test_a_taken_setting_goes_ahead_of_the_others_in_any_spelling():
     text = change("", "replica-priority 5\ntcp-backlog 100").text(["slave-priority"])
     assert settings(text) == "replica-priority 5"
     assert added_settings(text) == ["tcp-backlog"]
+
+
+def test_without_a_restart_files_get_only_what_is_known_to_start():
+    text = change("hz 20", "tcp-backlog 100\nmptcp yes\nof-a-newer-series 1").text([VETTED])
+    assert settings(text) == "tcp-backlog 100"
+
+
+@pytest.mark.parametrize(
+    ("old_limit", "new", "evicts"),
+    [(0, "8mb", False), (2**30, "8mb", False), (2**30, "1gb", True), (2**30, "2gb", True), (2**30, "0", True)],
+)
+def test_data_without_a_file_meets_no_lower_limit_for_evictions(old_limit, new, evicts):
+    wanted = f"appendonly yes\nmaxmemory {new}\nmaxmemory-policy allkeys-lru\n"
+    edit = FileChange(assumed_file(wanted, old_limit), wanted, engine_of("valkey"), Version(8, 1), running=False)
+    assert ("allkeys-lru" in edit.text()) == evicts
+    assert f"maxmemory {new}" in edit.text()

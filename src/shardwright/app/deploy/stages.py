@@ -42,7 +42,7 @@ from shardwright.modes.run_context import RunContext
 from shardwright.modes.security.control.password_rotation import Rotation
 from shardwright.modes.settings.control.module_data import drop_module_commands
 from shardwright.server.logins import listed_users
-from shardwright.server.pending_settings import BUS_ENCRYPTION
+from shardwright.server.pending_settings import BUS_ENCRYPTION, VETTED
 from shardwright.spec.model import Mode
 
 _LATER_IMPORTS = {
@@ -385,7 +385,8 @@ class Deploy:
         result = self.session.mode.deploy(context, extra_findings=findings, saved_plan=self.saved_plan)
         # Until a first password is on all servers, the files need the login that open ones take, too.
         if not any(finding.code == "password-open" for finding in result.report.findings):
-            self._save_settings(None)
+            is_untried = any(finding.code == "restart-needed" for finding in result.report.findings)
+            self._save_settings((VETTED,) if is_untried else None)
         save_moved_data(self.session, context, result)
         prove(self.session, result, restored=self.restores, surveyed=bool(self.recoveries))
 

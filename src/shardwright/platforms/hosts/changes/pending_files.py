@@ -17,7 +17,7 @@ from shardwright.platforms.hosts.state.model import HostState
 from shardwright.platforms.hosts.state.running_instances import is_running
 from shardwright.platforms.hosts.takeover.old_servers import awaiting_takeover
 from shardwright.server.config_lines import values_of
-from shardwright.server.pending_settings import BUS_ENCRYPTION, FileChange, has_switch
+from shardwright.server.pending_settings import BUS_ENCRYPTION, FileChange, assumed_file, has_switch
 from shardwright.server.restore_access import PREFIX
 from shardwright.server.users import UserLines
 
@@ -96,5 +96,7 @@ def _edit_of(file: File, blueprint: Blueprint, state: HostState) -> FileChange |
         return None
     engine = engine_of(blueprint.engine.product)
     version = state.installed_version(engine.product) or VersionRange.parse(blueprint.engine.versions)
-    before = "\n".join(line for name, line in state.config_lines if name == server.name)
+    before = state.config_of(server.name)
+    if not before and (limit := dict(state.eviction_limits).get(server.name)) is not None:
+        before = assumed_file(file.content, limit)
     return FileChange(before, file.content, engine, version, is_running(server, state, blueprint.manager))

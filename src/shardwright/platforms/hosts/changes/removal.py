@@ -26,6 +26,7 @@ from shardwright.platforms.hosts.state.left_data import left_data
 from shardwright.platforms.hosts.state.marks import mark_of
 from shardwright.platforms.hosts.state.model import HostState
 from shardwright.platforms.hosts.state.running_instances import is_running, sha256_of
+from shardwright.server.pending_settings import eviction_limit
 from shardwright.spec.model import ServiceManager
 
 ROOTS = ("/run", "/var", "/var/run", "/tmp")  # noqa: S108 - a removal must keep these
@@ -44,7 +45,10 @@ class Removal(StrEnum):
 def removals(blueprint: Blueprint, state: HostState, *, with_data: bool) -> tuple[Change, ...]:
     """The changes that remove everything of `blueprint` that is on the host, in order."""
     rules = (Change(Removal.FIREWALL, text, action) for text, action in removal_changes(blueprint, state))
-    found = [*_services(blueprint, state), *rules, *_data_note(blueprint, state, with_data), *_files(blueprint, state)]
+    found = [*_services(blueprint, state), *rules, *_data_note(blueprint, state, with_data)]
+    if not with_data:
+        found += _eviction_limits(blueprint, state)
+    found += _files(blueprint, state)
     if with_data:
         found += _data(blueprint, state)
     return (*found, *_directories(blueprint, state, with_data))
@@ -148,6 +152,15 @@ def _data_note(blueprint: Blueprint, state: HostState, with_data: bool) -> Itera
             yield Change(Removal.FILES, f"remove {note}", Remove(("drop_files", note)))
     elif roots and state.path(note).sha256 != sha256_of(content):
         yield Change(Removal.FILES, f"note in {note} where the data stays", Remove(("write_note", note, *roots)))
+
+
+def _eviction_limits(blueprint: Blueprint, state: HostState) -> Iterator[Change]:
+    """Without this note, the next deploy could not know that its `maxmemory` is lower, and would evict keys unasked."""
+    servers = [one for one in instances_with_data(blueprint, state) if one in blueprint.servers]
+    limits = [f"{one.data}={eviction_limit(text)}" for one in servers if (text := state.config_of(one.name))]
+    if limits:
+        user = blueprint.user.name if blueprint.user else ""
+        yield Change(Removal.FILES, "note the memory limit beside the data", Remove(("note_limits", user, *limits)))
 
 
 def _files(blueprint: Blueprint, state: HostState) -> Iterator[Change]:

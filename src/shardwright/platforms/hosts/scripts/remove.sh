@@ -37,6 +37,14 @@ write_note() { # <path> <line>...
   printf '%s\n' "$@" | base64 | put "$note" '' '' 0644
 }
 
+note_limits() { # <the servers' user, or nothing> <data directory>=<bytes>...: a broken disk must not prevent a removal
+  owner=$1
+  shift
+  # shellcheck disable=SC2016  # expanded by the inner shell
+  set -- timeout 20 sh -c 'umask 077; for one; do echo "${one##*=}" >"${one%=*}/.shardwright-evicts-from"; done' sh "$@"
+  if [ -n "$owner" ]; then as_account "$owner" "$@"; else "$@"; fi || true
+}
+
 drop_sidecar() { # <its files, without the extension> <its run directory> [its log]
   drop_files "$1.conf" "$1.sidecar" "$2"/server.pid "$2"/config.sha256 ${3+"$3" "$3".*} \
     "$2"/haproxy.cfg "$2"/named.sock "$2"/worker.pid "$2"/events "$2"/proxy.pem "$2"/ca.crt

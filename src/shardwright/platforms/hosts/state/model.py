@@ -307,6 +307,7 @@ class HostState:
         aside: running instances that keep data files aside.
         started: by instance, the sha256 of the configuration that the running server started with.
         layout: instance, field and value for each field of `Blueprint.layout` that its server was last started with.
+        eviction_limits: (instance without a configuration, the `eviction_limit` that `remove` has noted beside its data).
         config_lines: (instance, a line of its configuration file). Lines with secrets have only their directive.
         named: by instance, the directives that its earlier configurations contained.
         listeners: (port, process ID) of each process that occupies a port of the blueprint; the ID is None if we can't
@@ -400,6 +401,7 @@ class HostState:
     addresses: tuple[tuple[tuple[int, int | None], str], ...] = ()
     started: tuple[tuple[str, str], ...] = ()
     layout: tuple[tuple[str, str, str], ...] = ()
+    eviction_limits: tuple[tuple[str, int], ...] = ()
     config_lines: tuple[tuple[str, str], ...] = ()
     named: tuple[tuple[str, tuple[str, ...]], ...] = ()
     kernel: tuple[tuple[str, KernelState], ...] = ()
@@ -460,6 +462,10 @@ class HostState:
         except (ObservationError, SpecError):
             return None
         return version if installed == product else None
+
+    def config_of(self, instance: str) -> str:
+        """The `config_lines` of the instance with this name."""
+        return "\n".join(line for name, line in self.config_lines if name == instance)
 
     def data_of(self, instance: str) -> DataState:
         """The files in the data directory of the instance with this name."""

@@ -6,6 +6,7 @@ incomplete state with known gaps is more useful than an exception.
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import replace
 from ipaddress import IPv6Address, ip_address
@@ -158,6 +159,9 @@ class _Reader:
             addresses=tuple(sorted({(held, a) for held, a in sockets if a}, key=str)),
             started=tuple((r[0], r[1]) for r in self.all("started")),
             layout=tuple((r[0], r[1], r[2]) for r in self.all("layout")),
+            eviction_limits=tuple(
+                (r[0], int(r[1])) for r in self.all("evicts-from") if re.fullmatch("[0-9]{1,20}", r[1])
+            ),
             config_lines=tuple((r[0], r[1]) for r in self.all("config-line")),
             named=tuple((r[0], tuple(r[1].split())) for r in self.all("named")),
             kernel=tuple(
