@@ -47,8 +47,8 @@ class Outage:
     def boot(self) -> str:
         return self.service("start", "all")
 
-    def deploy(self) -> None:
-        assert (done := self.made.shardwright("deploy", ".")).proved, done
+    def deploy(self, *options: str) -> None:
+        assert (done := self.made.shardwright("deploy", ".", *options)).proved, done
         assert self.client().mget_nonatomic([*self.keys]) == [*self.keys.values()]
 
 
@@ -72,8 +72,7 @@ def test_an_old_snapshot_without_its_append_only_file(outage: Outage) -> None:
 def test_an_emptied_directory(outage: Outage) -> None:
     shutil.rmtree(outage.data)
     outage.data.mkdir()
-    subprocess.run(advised("data-dir-unmarked", outage.boot(), "rm").split(), check=True)
-    outage.deploy()
+    outage.deploy(*advised("data-dir-unmarked", outage.boot(), "--").split())
 
 
 def test_the_list_of_another_node(outage: Outage) -> None:

@@ -55,8 +55,7 @@ def test_a_deleted_data_directory(local: Local) -> None:
     backup = advised("data-directory-deleted", printed, "shardwright").replace("DIR", "sets")
     assert "backed up 100 keys" in succeeds(backup, local)
     subprocess.run(["sh", "-c", advised("data-directory-deleted", printed, "kill")], check=True)
-    subprocess.run(advised("data-dir-unmarked", prints(DEPLOY, local), "rm").split(), check=True)
-    succeeds(DEPLOY, local)
+    succeeds(f"{DEPLOY} {advised('data-dir-unmarked', prints(DEPLOY, local), '--')}", local)
     assert has_all_keys(local)
 
 

@@ -26,6 +26,18 @@ if TYPE_CHECKING:
     from shardwright.platforms.survey_script import DiskVerb
     from shardwright.ports import Supervisor
 
+MOST_OUTPUT = 8 << 20
+"""Bytes that one command of a `DataShell` may print."""
+
+
+class DataShell(Protocol):
+    """Runs commands where one server has its data directory `data`, as the user of that server."""
+
+    data: str
+
+    def run(self, command: Sequence[str], *, changes: bool) -> Sequence[str]:
+        """The lines of its output and its errors. `changes`: whether it writes."""
+
 
 class Site(Protocol):
     """Where the servers of one run are installed. Each method may raise `ShardwrightError`."""
@@ -74,6 +86,9 @@ class Site(Protocol):
 
     def mark_disks(self, seats: Collection[Seat], mark: DiskVerb) -> None:
         """Leave a mark for the guards of these servers. It works even if `inspect` has failed."""
+
+    def data_shell(self, seat: Seat) -> DataShell:
+        """The way to the files of a server. A pod must run for that."""
 
     def start_installed(self, seats: Collection[Seat]) -> None:
         """After a failed `inspect`: start these servers, and all Sentinels and sidecars, as a boot would."""

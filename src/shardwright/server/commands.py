@@ -17,6 +17,8 @@ from shardwright.model.wire import Command, Reply
 FLUSH_ALL: Command = ("FLUSHALL",)
 RESET_STATISTICS: Command = ("CONFIG", "RESETSTAT")
 """For a server whose data is replaced. Nothing else clears its count of replicated commands that failed."""
+BEYOND_KEYS = ("ACL", "CONFIG", "DEBUG", "MIGRATE", "MODULE", "REPLICAOF", "SLAVEOF")
+"""The names of commands that reach files, programs or other servers."""
 SAVE_SNAPSHOT: Command = ("BGSAVE",)
 """Starts a snapshot. The server refuses while it writes another one, or rewrites its append-only file."""
 REWRITE_AOF: Command = ("BGREWRITEAOF",)

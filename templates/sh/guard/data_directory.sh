@@ -12,7 +12,7 @@ check_mark() {
     [ -f "$expected" ] || return 0
     [ -f "$data/$marker" ] ||
         refuse data-dir-unmarked "$data has lost its mark $marker: its file system is not mounted, or it was emptied" \
-            "mount the file system; only if its data is gone: rm $expected, then deploy again: it uses the other members' copies"
+            "mount the file system; only if its data is gone, deploy with --data allow=starts-empty, which uses the other members' copies"
 }
 
 # The mark's first line names the server. On NFS, a second one names the directory as the file server knows it.

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import subprocess
+import time
 from pathlib import Path
 
 import pytest
@@ -13,6 +14,7 @@ from tests.integration.data_safety.lab_project import (
     eventually,
     filled_cluster,
 )
+from tests.kit.hints.advice import advised
 from tests.kit.lab import Lab, LabHost
 from tests.kit.projects.environments import ROOT, Result
 
@@ -130,3 +132,29 @@ def test_a_cluster_of_0_3_0_gets_the_guard_without_a_restart(lab: Lab, tmp_path:
     assert project.keys_in_cluster() == len(KEYS)
     assert not emptied.is_primary()
     project.await_disks(copies=2)
+
+
+@pytest.mark.long
+def test_the_hints_repair_an_older_disk_and_an_emptied_one(lab: Lab, tmp_path: Path) -> None:
+    project = filled_cluster(tmp_path, lab)
+    older = project.primary()
+    older.host.exec(f"cp -a {older.data} /root/older && rm /root/older/.shardwright-running")
+    time.sleep(3)  # closer times count as the same writes
+    later = {f"{{{older.client.randomkey()}}}{n}": "later" for n in range(20)}
+    with project.cluster() as cluster:
+        cluster.mset_nonatomic(later)
+    assert project.type("shardwright stop cache.yml --allow stops-servers").code == 0
+    older.host.exec(f"rm -r {older.data} && cp -a /root/older {older.data}")
+    for server in (older, *project.servers):
+        server.host.exec(f"systemctl start {server.unit}")
+    eventually(lambda: sum(one.client.dbsize() for one in project.servers) == 2 * len(KEYS), "the older copy leads")
+
+    line = advised("newer-files-aside", project.type("shardwright verify cache.yml").out, "shardwright import")
+    assert project.type(line).code == 0
+
+    older.host.exec("systemctl stop 'shardwright-cache@*' && rm -r /var/lib/shardwright/cache/*")
+    consent = advised("data-dir-unmarked", project.deploy().out, "--")
+    assert project.type(f"pyinfra -y inventory.py deploy.py {consent}").proved
+    assert project.keys_in_cluster() == len(KEYS)
+    with project.cluster() as cluster:
+        assert cluster.mget_nonatomic([*later]) == [*later.values()]

@@ -3,16 +3,10 @@
 from __future__ import annotations
 
 import json
-import os
-import re
-import shutil
-import subprocess
 import time
 from collections.abc import Iterator
-from contextlib import suppress
 
 import pytest
-import redis
 from tests.integration.data_safety.copies import NEW, OLD, QUICK, SNAPSHOTS, Cluster, frozen, pid_of, start_alone
 from tests.kit.failures.bad_disks import (
     at,
@@ -43,12 +37,6 @@ def outage(made: Local | Deployment, kind: str) -> None:
         assert (done := made.shardwright(*STOP)).code == 0, done
     else:
         kill_all(made)
-
-
-def answers(port: int) -> bool:
-    with suppress(redis.ConnectionError):
-        return redis.Redis("127.0.0.1", port).ping()
-    return False
 
 
 class TestCluster:
@@ -196,14 +184,12 @@ class TestCluster:
 
         done = cluster.run("deploy")
         assert (done.proved, "[newer-files-aside]" in done.out, cluster.values() == NEW) == (True, True, False), done
-        kept = shutil.copytree(re.search(r"newer files in (\S+)", done.out)[1], made.base.parent / "kept")
-        port, server = made.ports[0] + 9, os.readlink(f"/proc/{pid_of(made, primary)}/exe")
-        with subprocess.Popen(
-            [server, "--dir", kept, "--appendonly", "yes", "--bind", "127.0.0.1", "--port", str(port)]
-        ):
-            wait_for(lambda: answers(port))
-            redis.Redis("127.0.0.1", port).shutdown(save=True)
-        imported = cluster.type(on_page("Older copy in use", "import"))
+        own = {"cache-2:6379/aside/20260314T021500Z": advised("newer-files-aside", done.out, "here:")}
+        added = cluster.type(on_page("Older copy in use", "import", own))
+        assert added.code == 0, added
+        assert cluster.values().keys() == NEW.keys()
+        assert "old" in cluster.values().values()
+        imported = cluster.type(on_page("Older copy in use", "overwrites-keys", own))
         assert imported.code == 0, imported
         assert cluster.values() == NEW
 

@@ -9,6 +9,7 @@ import re
 import shutil
 import time
 from contextlib import suppress
+from functools import partial
 
 import pytest
 import redis
@@ -206,6 +207,46 @@ class TestSentinels:
         wait_for(lambda: "volume-of-another" in pods.kubectl("get", "pods", "--output=json"))
         ha.deploy()
         assert (ha.primary(), {ha.at(name).dbsize() for name in ha.names}, disk_pods(pods)) == (primary, {400}, [])
+
+    def test_the_hint_imports_the_files_that_a_pod_keeps_aside(self, ha, tmp_path):
+        pods, primary = ha.pods, ha.primary()
+        self.write(ha, 500)
+        ha.at(primary).save()
+        shutil.copytree(data := data_of(pods, primary), tmp_path / "older")
+        time.sleep(3)  # closer times count as the same writes
+        self.write(ha, 700)
+        ha.client().set("large", large := os.urandom(3 << 20).hex())
+        does(pods, *STOP)
+        put_back(tmp_path / "older", data)
+        (data / ".shardwright-running").unlink()  # as after a clean stop: it waits for nobody
+
+        def have_older_keys(*names):
+            with suppress(redis.RedisError):
+                return {ha.at(name).dbsize() for name in names} == {500}
+            return False
+
+        # As after an outage, nobody compares the volumes.
+        for names in ([primary], sorted(ha.names)):
+            spec = {"replicas": len(names), "ordinals": {"start": int(names[0][-1])}}
+            pods.kubectl("patch", "statefulset", "cache-server", "--patch", json.dumps({"spec": spec}))
+            wait_for(partial(have_older_keys, *names), limit=240)
+
+        printed = does(pods, "start")
+        ha.client().set("key-600", "since")
+        follows(pods, line := advised("newer-files-aside", printed, "shardwright import"))
+        assert {ha.at(name).dbsize() for name in ha.names} == {701}
+        assert ha.client().strlen("key-600") == len("since")
+        assert ha.client().strlen("large") == len(large)
+        assert "was imported before" in follows(pods, line)
+
+    def test_an_emptied_volume_needs_only_a_deploy(self, ha):
+        pods, primary = ha.pods, ha.primary()
+        ha.client().set("key-0", 0)
+        keys, data = ha.at(primary).dbsize(), data_of(pods, primary)
+        data.rename(data.with_name(".gone"))
+        pods.kubectl("delete", "pod", primary)
+        ha.deploy()
+        assert {ha.at(name).dbsize() for name in ha.names} == {keys}
 
 
 @pytest.fixture(scope="class")

@@ -6,6 +6,7 @@ its proof, because the servers that it has started may have kept files, too.
 
 from __future__ import annotations
 
+import shlex
 import time
 from collections.abc import Collection, Iterable, Iterator, Mapping
 from contextlib import suppress
@@ -13,6 +14,8 @@ from contextlib import suppress
 from shardwright.app.session import Session
 from shardwright.errors import ShardwrightError
 from shardwright.model.disk import Disk, Position
+from shardwright.model.kept_set import KeptSet
+from shardwright.model.option_words import ENVIRONMENT
 from shardwright.model.report import Finding, Severity
 from shardwright.model.seat import Seat
 from shardwright.modes.replication.positions import SAME_WRITES
@@ -22,28 +25,37 @@ from shardwright.platforms.hosts.platform import HostsPlatform
 from shardwright.platforms.survey_script import DiskVerb
 from shardwright.spec.model import Mode
 
-_HINT = (
-    "copy that directory now, as the guard deletes it 3 days after a deploy reports it, or when the disk fills up: "
-    "shardwright explain incidents"
-)
-
 
 def newer_files(shards: Iterable[ShardSurvey]) -> Iterator[Finding]:
     """A warning for each set of files with writes that the primary has started without, or was promoted without."""
+    texts: dict[KeptSet, str] = {}
     for shard in shards:
-        for member in shard.members:
-            for path in sorted(member.replaced):
-                text = (
-                    f"{member.name} was replaced as a primary while it was cut off. It keeps its last writes in {path}"
-                )
-                yield Finding("newer-files-aside", Severity.WARNING, member.name, text, _HINT)
         for member in shard.replicas:
             for path, position in member.aside.items():
                 if was_missed(position, shard.primary.loaded):
-                    text = (
+                    texts[_set_of(member, path)] = (
                         f"{shard.primary.name} has started from a stale disk. {member.name} keeps newer files in {path}"
                     )
-                    yield Finding("newer-files-aside", Severity.WARNING, member.name, text, _HINT)
+        for member in shard.members:
+            for path in sorted(member.replaced):
+                texts[_set_of(member, path)] = (
+                    f"{member.name} was replaced as a primary while it was cut off. It keeps its last writes in {path}"
+                )
+    for kept, text in texts.items():
+        yield Finding("newer-files-aside", Severity.WARNING, kept.server, text, _hint(texts))
+
+
+def _set_of(member: Member, path: str) -> KeptSet:
+    return KeptSet(member.name, path.rpartition("/")[2])
+
+
+def _hint(sets: Iterable[KeptSet]) -> str:
+    sources = " --from ".join(shlex.quote(str(kept)) for kept in sets)
+    return (
+        f"shardwright import {ENVIRONMENT} --from {sources}  adds the missing keys, also those that clients have deleted "
+        "since, and keeps all others. The guard deletes the files 3 days after a deploy reports them, "
+        "or when the disk fills up"
+    )
 
 
 def may_keep_files(session: Session) -> bool:
@@ -68,7 +80,8 @@ def report_files_aside(session: Session, *, marks: bool) -> tuple[Finding, ...]:
     if marks and unmarked and session.installed is not None:
         with suppress(ShardwrightError):  # then the files stay, and the next run reports them again
             session.site.mark_disks(unmarked, DiskVerb.REPORTED)
-    return tuple(finding for finding in findings if finding not in session.found)
+    known = {finding.message for finding in session.found}
+    return tuple(finding for finding in findings if finding.message not in known)
 
 
 def look_at_disks(session: Session, hosts: Collection[str]) -> Mapping[Seat, Disk]:
@@ -90,7 +103,7 @@ def _uncompared_files(shards: Iterable[ShardSurvey]) -> Iterator[Finding]:
                 is_known = member is not shard.primary and was_missed(position, shard.primary.loaded)
                 if not (is_known or path in member.reported | member.replaced or _was_loaded(position, shard.primary)):
                     text = f"{member.name} keeps earlier files in {path}; if writes are missing, look for them there"
-                    yield Finding("shard-data", Severity.INFO, member.name, text, _HINT)
+                    yield Finding("shard-data", Severity.INFO, member.name, text, _hint([_set_of(member, path)]))
 
 
 def _was_loaded(position: Position, primary: Member) -> bool:

@@ -41,6 +41,7 @@ def inspect_host(
     Raises:
         ObservationError: the host can't be looked at.
     """
+    inspection.starts_empty = needs_consent and HazardKind.STARTS_EMPTY in (*session.request.allow, *allowed)
     access.look(inspection)
     if needs_consent:
         access.ask_repository(inspection)

@@ -56,6 +56,7 @@ def look_over_ssh(environment: Environment, names: Collection[str]) -> dict[Seat
 def _read_host(access: HostAccess, host: HostInspection, stopped: Collection[Seat]) -> dict[Seat, Disk]:
     blueprint, state = host.blueprint_and_state
     disks = {one.seat: unreadable_disk(one, blueprint, state) or Disk() for one in blueprint.servers}
+    disks |= {one.seat: Disk() for one in host.given_up if one in blueprint.servers}
     present = [one for one in blueprint.servers if state.data_of(one.name).real and not disks[one.seat].unknown]
     if not present:
         return disks
@@ -115,6 +116,22 @@ def mark_disks(site: RunHosts, seats: Collection[Seat], mark: DiskVerb) -> None:
     site.on_each(write)
 
 
+class HostDataShell:
+    """See `DataShell`. It raises `ObservationError` if the host can't be reached."""
+
+    def __init__(self, access: HostAccess, seat: Seat) -> None:
+        host = HostInspection(next(host for host in access.spec.hosts if host.name == seat.host))
+        access.look(host)
+        self._shell, self._host, self._blueprint = access.shell, host.spec, host.blueprint_and_state[0]
+        self.data = next(server.data for server in self._blueprint.servers if server.seat == seat)
+
+    def run(self, command: Sequence[str], *, changes: bool) -> Sequence[str]:
+        """See `DataShell.run`."""
+        script = "\n".join([*_prelude(self._blueprint), f"as_user {shlex.join(command)} </dev/null 2>&1 || :"])
+        send = self._shell.change if changes else self._shell.read
+        return send(self._host, script, seconds=CHECK_SECONDS).lines
+
+
 def _unwritable(host: HostSpec, what: str, output: Output) -> ApplyError:
     words = " ".join(output.errors)[-200:] or "no words"
     hint = "look at its file system, owner and mode; then run the same command again"
@@ -123,15 +140,19 @@ def _unwritable(host: HostSpec, what: str, output: Output) -> ApplyError:
 
 def _script(blueprint: Blueprint, verbs: dict[Instance, DiskVerb]) -> str:
     """Runs each verb as the user of the servers, side by side. Each line starts with the port of its server."""
-    user = shlex.quote(blueprint.user.name if blueprint.user else "")
-    lines = [f"user={user}", render("sh/as_user.sh", {}), "cd /"]
     jobs = []
     for one, verb in verbs.items():
         command = shlex.join(disk_command(verb, one.data, blueprint.engine.server, one.config))
         output = f"$(as_user {command} </dev/null | sed 's/^/{one.endpoint.port} /')"
         # Each job passes on the output of those before it, so that no lines are mixed.
         jobs.append(f"""{{ output={output}; cat; printf '%s\\n' "$output"; }}""")
-    return "\n".join([*lines, " | ".join([":", *jobs])])
+    return "\n".join([*_prelude(blueprint), " | ".join([":", *jobs])])
+
+
+def _prelude(blueprint: Blueprint) -> list[str]:
+    """The lines that define `as_user`."""
+    user = shlex.quote(blueprint.user.name if blueprint.user else "")
+    return [f"user={user}", render("sh/as_user.sh", {}), "cd /"]
 
 
 def _lines_of(instance: Instance, lines: Sequence[str]) -> list[str]:

@@ -59,8 +59,9 @@ from shardwright.platforms.hosts.control.unreachable_hosts import OneLoginTry
 from shardwright.platforms.hosts.firewall.changes import needs_closing, needs_proof
 from shardwright.platforms.hosts.firewall.wanted import needed_ports
 from shardwright.platforms.hosts.platform import HostsPlatform
+from shardwright.platforms.hosts.script_errors import subject
 from shardwright.platforms.hosts.state import marks, moved_names, preflight, saved_layout, unseen_parts
-from shardwright.platforms.hosts.state.data_directories import instances_with_data
+from shardwright.platforms.hosts.state.data_directories import instances_with_data, refused_starts
 from shardwright.platforms.hosts.state.host_findings import host_notes, warning_lines
 from shardwright.platforms.hosts.state.left_data import empty_start
 from shardwright.platforms.hosts.state.older_engines import host_engine, older_engines
@@ -74,7 +75,7 @@ from shardwright.server.users import UserLines
 from shardwright.spec.model import HostSpec
 
 if TYPE_CHECKING:
-    from shardwright.app.site import Power
+    from shardwright.app.site import DataShell, Power
     from shardwright.platforms.hosts.control.seed_files import HostSeedFiles
     from shardwright.platforms.survey_script import DiskVerb
 
@@ -265,9 +266,18 @@ class HostSite(RunHosts):
         refusals = self._with_shared_refusals(own)
         if error := takeover.refusal(self.session, self.inspections):
             refusals.append(error)
+        if not refusals:  # a run meets these last
+            refusals += self._refused_starts()
         places = [replace(place, refusals=tuple(e for e in place.refusals if e in refusals)) for place in places]
         shared = [error for error in refusals if error not in own]
         return replace(places[0], refusals=(*places[0].refusals, *shared)), *places[1:]
+
+    def _refused_starts(self) -> Iterator[ShardwrightError]:
+        """What the guards would refuse, unless a remount or the user's own steps come first."""
+        for host in self.included:
+            may_change = self.session.request.remount or host.spec.name in self._unsettled
+            if host.seen is not None and not host.starts_empty and not may_change:
+                yield from refused_starts(subject(host.spec), *host.seen)
 
     def _with_shared_refusals(self, own: Sequence[ShardwrightError]) -> list[ShardwrightError]:
         """Add what no single host can know to the hosts' `own` refusals."""
@@ -409,6 +419,12 @@ class HostSite(RunHosts):
         from shardwright.app.hosts.disks import mark_disks  # most runs don't need its imports
 
         mark_disks(self._reached(), seats, mark)
+
+    def data_shell(self, seat: Seat) -> DataShell:
+        """See `Site.data_shell`."""
+        from shardwright.app.hosts.disks import HostDataShell  # most runs don't need its imports
+
+        return HostDataShell(self.access, seat)
 
     def start_installed(self, seats: Collection[Seat]) -> None:
         """See `Site.start_installed`."""

@@ -2,9 +2,13 @@
 
 from __future__ import annotations
 
+import os
+
 from shardwright.app.request import Request
 from shardwright.app.session import Session
+from shardwright.errors import PlanError
 from shardwright.imports.source_url import is_url
+from shardwright.model.kept_set import KeptSet
 
 
 def import_data(session: Session) -> None:
@@ -17,6 +21,10 @@ def import_data(session: Session) -> None:
         from shardwright.app.imports.scan import import_by_scan
 
         import_by_scan(session)
+    elif sets := _kept_sets(session.request):
+        from shardwright.app.imports.kept_keys import import_kept_sets
+
+        import_kept_sets(session, sets)
     else:
         from shardwright.app.imports.files import import_files
 
@@ -31,6 +39,18 @@ def preview_import(session: Session) -> None:
         preview_live_import(session)
     else:
         import_data(session)
+
+
+def _kept_sets(request: Request) -> list[KeptSet]:
+    """The sources that members keep aside. A path that exists on this machine is none."""
+    sets = []
+    for source in request.sources:
+        if not os.path.exists(os.path.expanduser(source)) and (kept := KeptSet.parse(source)):
+            sets.append(kept)
+    if sets and len(sets) < len(request.sources):
+        text = f"{sets[0]} is on a server, and other sources are on this machine"
+        raise PlanError("option-refused", text, hint="import them one after the other")
+    return sets
 
 
 def _is_live(request: Request) -> bool:

@@ -112,6 +112,16 @@ class FinishImport:
         return "remove the note of the import, once the data is safe"
 
 
+@dataclass(frozen=True, slots=True)
+class NoteImport:
+    """Make the target's data durable, and note beside the files of a member that they were imported."""
+
+    source: str
+
+    def __str__(self) -> str:
+        return f"note that {self.source} is imported, once the data is safe"
+
+
 ImportStep = (
     SetMark
     | DeleteExtraKeys
@@ -123,6 +133,7 @@ ImportStep = (
     | CatchUp
     | FenceSource
     | FinishImport
+    | NoteImport
 )
 
 _PHASE_NAMES: dict[type[ImportStep], str] = {
@@ -131,6 +142,7 @@ _PHASE_NAMES: dict[type[ImportStep], str] = {
     CatchUp: "catch up",
     FenceSource: "fence and prove",
     FinishImport: "save the target's data",
+    NoteImport: "save the target's data",
 }
 """Any other phase has the words of its step as its name."""
 

@@ -6,14 +6,16 @@ starting by the mark of its volume, which every version of the pod's script chec
 
 from __future__ import annotations
 
+import shlex
 import time
-from collections.abc import Collection, Iterator, Mapping
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from contextlib import contextmanager, suppress
 from dataclasses import dataclass, field, replace
 from typing import Any
 
 from shardwright.app.kubernetes.power import await_end
 from shardwright.app.session import Session
+from shardwright.app.site import MOST_OUTPUT
 from shardwright.errors import ApplyError, ShardwrightError
 from shardwright.model.disk import Disk
 from shardwright.model.progress import PhaseProgress, reporting
@@ -257,6 +259,23 @@ class Volumes:
 
     def _await_end(self, ids: Collection[str]) -> None:
         await_end(self.platform, lambda pod: pod.uid in ids, PhaseProgress(self.session.progress, "pods"))
+
+
+class PodDataShell:
+    """See `DataShell`."""
+
+    def __init__(self, platform: KubernetesPlatform, seat: Seat) -> None:
+        self._streams, self._pod = PodStreams(platform.api), seat.name
+        self.data = data_directory(platform.spec)
+
+    def run(self, command: Sequence[str], *, changes: bool) -> Sequence[str]:  # noqa: ARG002 - as in `DataShell`
+        """See `DataShell.run`."""
+        try:
+            return self._streams.script(
+                self._pod, shlex.join(command), CONNECT_SECONDS, CHECK_SECONDS, most_bytes=MOST_OUTPUT
+            )
+        except OSError as error:
+            return [f"its pod can't be asked: {error}"]
 
 
 def _set_of(pod: str) -> str:

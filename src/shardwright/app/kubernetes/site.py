@@ -59,7 +59,7 @@ from shardwright.server.users import UserLines
 from shardwright.spec.model import ClusterSpec
 
 if TYPE_CHECKING:
-    from shardwright.app.site import Healing, Power
+    from shardwright.app.site import DataShell, Healing, Power
     from shardwright.platforms.hosts.control.connections import Connections
     from shardwright.platforms.seed_files import SeedFiles
     from shardwright.platforms.survey_script import DiskVerb
@@ -267,6 +267,12 @@ class PodSite:
         from shardwright.app.kubernetes.disks import Volumes  # most runs don't need its imports
 
         Volumes(self.platform, self.session).mark([seat.name for seat in seats], mark)
+
+    def data_shell(self, seat: Seat) -> DataShell:
+        """See `Site.data_shell`."""
+        from shardwright.app.kubernetes.disks import PodDataShell  # most runs don't need its imports
+
+        return PodDataShell(self.platform, seat)
 
     def start_installed(self, seats: Collection[Seat]) -> None:
         """Does nothing: Kubernetes starts the containers again and again."""

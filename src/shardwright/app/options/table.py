@@ -203,8 +203,9 @@ OPTIONS: Mapping[str, Option] = {
     "sources": Option(
         Kind(_sources, "raw"),
         "SOURCE",
-        "RDB files or directories of them, or one redis:// or rediss:// URL of running servers.",
-        flag_help="RDB file or directory, may be repeated; or one redis:// or rediss:// URL.",
+        "RDB files or directories of them, SERVER/aside/TIME for files that a server keeps aside, "
+        "or one redis:// or rediss:// URL of running servers.",
+        flag_help="RDB file, directory or SERVER/aside/TIME, may be repeated; or one redis:// or rediss:// URL.",
     ),
     "shard": Option(_TEXT, "NAME", "Write only the keys of this shard that the running cluster lacks."),
     "keys": Option(

@@ -162,6 +162,11 @@ class Checks:
         return hazards
 
     @property
+    def different(self) -> int:
+        """How many keys the target has with another value."""
+        return self._different.number
+
+    @property
     def replaced(self) -> str:
         """The keys that the target has with another value, in words; empty if there are none."""
         return str(self._different) if self._different.number else ""

@@ -15,7 +15,9 @@ description:
   - Paths are on the control machine.
 options:
   sources:
-    description: RDB files or directories of them, or one redis:// or rediss:// URL of running servers.
+    description: >-
+      RDB files or directories of them, SERVER/aside/TIME for files that a server keeps aside, or one redis://
+      or rediss:// URL of running servers.
     type: raw
   allow:
     description: Hazards that you allow, by name. The error message tells you the name.

@@ -12,7 +12,7 @@ running server, and only then (`settled=True`) writes the line from `cluster.yml
 from __future__ import annotations
 
 import re
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from dataclasses import dataclass, field, replace
 from enum import StrEnum
 
@@ -39,6 +39,7 @@ from shardwright.platforms.hosts.changes.actions import (
     MaskUnit,
     Relabel,
     ReloadManager,
+    Remove,
     RemovePolicy,
     RenameMark,
     StartInstances,
@@ -50,7 +51,7 @@ from shardwright.platforms.hosts.firewall import changes as firewall
 from shardwright.platforms.hosts.repository.changes import install_from_repository, remove_pins
 from shardwright.platforms.hosts.repository.channel import repository_of
 from shardwright.platforms.hosts.state.deployed_guard import newer_guard_on, without_guard
-from shardwright.platforms.hosts.state.host_questions import OPENSSL, give_back_path
+from shardwright.platforms.hosts.state.host_questions import OPENSSL, give_back_path, parent
 from shardwright.platforms.hosts.state.kernel_settings import kernel_warnings, meets
 from shardwright.platforms.hosts.state.marks import former_name
 from shardwright.platforms.hosts.state.model import HostState, PathState
@@ -118,7 +119,9 @@ class HostChanges:
         return tuple(c for c in self.changes if c.stage is stage)
 
 
-def changes(blueprint: Blueprint, state: HostState, *, settled: bool = False) -> HostChanges:
+def changes(
+    blueprint: Blueprint, state: HostState, *, settled: bool = False, given_up: Iterable[Instance] = ()
+) -> HostChanges:
     """The changes that the host needs, in order.
 
     Args:
@@ -126,6 +129,7 @@ def changes(blueprint: Blueprint, state: HostState, *, settled: bool = False) ->
         state: of the host.
         settled: the running servers already have the `appendonly` value from `cluster.yml`, so the files may have it,
             too.
+        given_up: the processes that start although their directory has lost its mark.
     """
     deferred = {} if settled else _deferred(blueprint, state)
     files = tuple(_as_deferred(f, blueprint, deferred) for f in blueprint.files)
@@ -145,6 +149,7 @@ def changes(blueprint: Blueprint, state: HostState, *, settled: bool = False) ->
         *_renamed_marks(blueprint, state),
         *_labels(state),
         *_kernel(blueprint, state),
+        *(giving_up(instance, Stage.SERVICES) for instance in given_up),
         *_services(blueprint, state, files),
         *(Change(Stage.SERVICES, text, action) for text, action in sidecar_services(blueprint, state)),
     ]
@@ -154,6 +159,12 @@ def changes(blueprint: Blueprint, state: HostState, *, settled: bool = False) ->
         tuple(_restarts(blueprint, state)),
         tuple(deferred),
     )
+
+
+def giving_up(instance: Instance, stage: Stage) -> Change:
+    """Remove the guard's note that the directory of this process must have a mark."""
+    note = f"{parent(instance.config)}/{instance.endpoint.port}.expected"
+    return Change(stage, f"give up the data of {instance.name}", Remove(("drop_files", note)))
 
 
 def engine_fits(blueprint: Blueprint, state: HostState) -> bool:

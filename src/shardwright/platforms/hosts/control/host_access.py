@@ -17,7 +17,7 @@ from shardwright.errors import ObservationError, ShardwrightError
 from shardwright.model.consent import missing_consent
 from shardwright.model.script_output import Output
 from shardwright.platforms.hosts.blueprint.host_blueprints import HostBlueprints
-from shardwright.platforms.hosts.blueprint.model import Blueprint, BundleSource
+from shardwright.platforms.hosts.blueprint.model import Blueprint, BundleSource, Instance
 from shardwright.platforms.hosts.blueprint.sidecars import interrupted_proxies
 from shardwright.platforms.hosts.changes import batch_limits, change_script
 from shardwright.platforms.hosts.changes.actions import InstallBundle
@@ -27,7 +27,7 @@ from shardwright.platforms.hosts.control.prove_firewall import origin_of
 from shardwright.platforms.hosts.firewall import refusals as firewall
 from shardwright.platforms.hosts.script_errors import change_error, host_error, subject
 from shardwright.platforms.hosts.state import host_questions, preflight
-from shardwright.platforms.hosts.state.data_directories import data_on_nfs, foreign_data, moved_data
+from shardwright.platforms.hosts.state.data_directories import data_on_nfs, foreign_data, lost_marks, moved_data
 from shardwright.platforms.hosts.state.host_findings import HostSummary
 from shardwright.platforms.hosts.state.host_warnings import host_warnings
 from shardwright.platforms.hosts.state.memory_rooms import memory_rooms
@@ -60,6 +60,7 @@ class HostInspection:
         changes_wanted: how many changes `judge` found last.
         drift: the result of `compare`, if the run asks for it.
         clock: the host's clock minus ours and the possible error, in seconds.
+        starts_empty: whether the run has that consent for this host.
     """
 
     spec: HostSpec
@@ -73,6 +74,7 @@ class HostInspection:
     changes_wanted: int = 0
     drift: HostDrift = field(default_factory=HostDrift)
     clock: tuple[float, float] = (0.0, 0.0)
+    starts_empty: bool = False
     _wanted: dict[bool, HostChanges] = field(default_factory=dict, repr=False)
 
     @property
@@ -86,6 +88,11 @@ class HostInspection:
         seen = self.seen
         assert seen is not None, f"{self.spec.name} was not looked at"
         return seen
+
+    @property
+    def given_up(self) -> tuple[Instance, ...]:
+        """The processes that start although their directory has lost its mark."""
+        return lost_marks(*self.blueprint_and_state) if self.starts_empty else ()
 
     @property
     def summary(self) -> HostSummary:
@@ -116,7 +123,7 @@ class HostInspection:
         blueprint, state = self.blueprint_and_state
         assert blueprint.manager is not ServiceManager.AUTO
         if settled not in self._wanted:
-            self._wanted[settled] = changes(blueprint, state, settled=settled)
+            self._wanted[settled] = changes(blueprint, state, settled=settled, given_up=self.given_up)
         return self._wanted[settled]
 
     def keep(self, blueprint: Blueprint, state: HostState) -> None:
@@ -181,7 +188,7 @@ class HostAccess:
     def missing_consents(self, inspection: HostInspection, allowed: Collection[str]) -> tuple[ShardwrightError, ...]:
         """An error for each hazard to data and clients of the host that isn't allowed."""
         seen, who = inspection.blueprint_and_state, subject(inspection.spec)
-        data = (*foreign_data(*seen), *moved_data(*seen), *data_on_nfs(*seen))
+        data = (*foreign_data(*seen, inspection.given_up), *moved_data(*seen), *data_on_nfs(*seen))
         takeovers = (*takeover.hazards(self.spec, *seen), *takeover.absent_hazards(*seen, allowed))
         found = (
             missing_consent(takeovers, allowed, f"{who}: taking over its servers"),

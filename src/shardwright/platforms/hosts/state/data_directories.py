@@ -10,7 +10,7 @@ from __future__ import annotations
 import re
 from collections.abc import Collection, Iterator
 
-from shardwright.errors import PlanError, ShardwrightError
+from shardwright.errors import ApplyError, PlanError, ShardwrightError
 from shardwright.model.disk import Disk
 from shardwright.model.hazard_kind import HazardKind
 from shardwright.model.plan import Hazard
@@ -27,15 +27,20 @@ DELETED = " (deleted)"
 _SERVER = re.compile(r"(redis|valkey|keydb)-(server|check-rdb|check-aof)")
 
 
-def foreign_data(blueprint: Blueprint, state: HostState) -> Iterator[Hazard]:
-    """A hazard for each data directory that has data but no mark, which the next start would load."""
+def foreign_data(blueprint: Blueprint, state: HostState, given_up: Collection[Instance] = ()) -> Iterator[Hazard]:
+    """A hazard for each data directory that has data but no mark, which the next start would load.
+
+    For `given_up`, see `lost_marks`.
+    """
     for instance in _stopped(blueprint, state):
         data = state.data_of(instance.name)
-        if data.mark or not data.held or instance.endpoint.port in state.adopted:
+        guard_refuses = instance.endpoint.port in state.adopted and instance not in given_up
+        if data.mark or not data.held or guard_refuses:
             continue
         by = f", written by {' '.join(data.writer)}" if all(data.writer) else ""
+        why = "has lost its mark" if instance in given_up else f"no server of {blueprint.cluster} has ever run there"
         text = (
-            f"{instance.data} holds {', '.join(data.held)}{by}, and no server of {blueprint.cluster} has ever run there: "
+            f"{instance.data} holds {', '.join(data.held)}{by}, and {why}: "
             f"{instance.name} would open that data and write over it; move it away, or keep a copy"
         )
         yield Hazard(HazardKind.OPENS_FOREIGN_DATA, instance.name, text)
@@ -60,6 +65,32 @@ def unreadable_disk(instance: Instance, blueprint: Blueprint, state: HostState) 
     if instance.endpoint.port in state.adopted and not state.data_of(instance.name).mark:
         return Disk(unknown=f"{instance.data} has lost its mark, so its file system may not be mounted")
     return None
+
+
+def lost_marks(blueprint: Blueprint, state: HostState) -> tuple[Instance, ...]:
+    """The stopped processes whose directory has lost its mark, although this run has nothing to mount there.
+
+    The guard starts none of them, unless a run has given their data up: only the user knows whether a disk is missing.
+    """
+    lost = []
+    for instance in blueprint.instances:
+        if is_running(instance, state, blueprint.manager) or instance in awaiting_takeover(blueprint, state):
+            continue
+        disk = unreadable_disk(instance, blueprint, state)
+        if disk is not None and not disk.pending and instance.name not in state.stale:
+            lost.append(instance)
+    return tuple(lost)
+
+
+def refused_starts(who: str, blueprint: Blueprint, state: HostState) -> Iterator[ApplyError]:
+    """For a preview: the guard's refusals of `lost_marks`. A run leaves them to the guard, so that other hosts start."""
+    for instance in lost_marks(blueprint, state):
+        yield ApplyError(
+            "data-dir-unmarked",
+            f"{who}: {instance.data} has lost its mark: its file system is not mounted, or it was emptied",
+            hint="mount the file system; only if its data is gone, deploy with --data allow=starts-empty, which uses the "
+            "other members' copies",
+        )
 
 
 def moved_data(blueprint: Blueprint, state: HostState) -> Iterator[Hazard]:

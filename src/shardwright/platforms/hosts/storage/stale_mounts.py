@@ -14,9 +14,8 @@ from shardwright.model.plan import Hazard
 from shardwright.model.seat import Seat
 from shardwright.platforms.hosts.blueprint.model import Blueprint, Instance, Mount
 from shardwright.platforms.hosts.changes.actions import Remove
-from shardwright.platforms.hosts.changes.plan import Change, Stage
+from shardwright.platforms.hosts.changes.plan import Change, Stage, giving_up
 from shardwright.platforms.hosts.state.data_directories import DELETED
-from shardwright.platforms.hosts.state.host_questions import parent
 from shardwright.platforms.hosts.state.model import HostState
 from shardwright.platforms.hosts.state.running_instances import is_running
 from shardwright.platforms.hosts.storage.mounted_exports import instances_on, other_export
@@ -74,8 +73,4 @@ def lost_directories(blueprint: Blueprint, state: HostState) -> Iterator[tuple[H
             present = data.mark or data.held or i.name in state.stale or is_running(i, state, blueprint.manager)
             if port in state.adopted and not present:
                 text = f"{mount.source} has no data of {i.name}, which would start empty at the next deploy"
-                forget = Remove(("drop_files", f"{parent(i.config)}/{port}.expected"))
-                yield (
-                    Hazard(HazardKind.ADOPTS_MOUNT, i.name, text),
-                    Change(Stage.FILES, f"give up the data of {i.name}", forget),
-                )
+                yield Hazard(HazardKind.ADOPTS_MOUNT, i.name, text), giving_up(i, Stage.FILES)

@@ -12,7 +12,9 @@ argument_specs:
         description: Path of cluster.yml on the control machine, or a mapping with its fields.
         type: raw
       shardwright_sources:
-        description: RDB files or directories of them, or one redis:// or rediss:// URL of running servers.
+        description: >-
+          RDB files or directories of them, SERVER/aside/TIME for files that a server keeps aside, or one redis://
+          or rediss:// URL of running servers.
         type: raw
       shardwright_allow:
         description: Hazards that you allow, by name. The error message tells you the name.

@@ -74,7 +74,9 @@ class PodStreams:
                     printed += data
         return printed.partition(b"\n")[0]
 
-    def script(self, pod: str, text: str, connect_seconds: float, seconds: float) -> list[str]:
+    def script(
+        self, pod: str, text: str, connect_seconds: float, seconds: float, *, most_bytes: int = _LONGEST_OUTPUT
+    ) -> list[str]:
         """Run a script of `sh` in the container of a server. Returns the lines of its output and its errors.
 
         The script is sent as input, because proxies limit the length of a URL.
@@ -87,7 +89,7 @@ class PodStreams:
         with closing(self._open(f"{self._api.path('Pod', pod, 'exec')}?{query}", connect_seconds)) as channels:
             channels.send(_INPUT, f"{{ {text}\n}} </dev/null 2>&1; exit\n".encode(), connect_seconds)
             deadline = time.monotonic() + seconds
-            while len(printed) < _LONGEST_OUTPUT and (message := channels.receive(deadline)):
+            while len(printed) < most_bytes and (message := channels.receive(deadline)):
                 channel, data = message
                 if channel == _OUTPUT:
                     printed += data
