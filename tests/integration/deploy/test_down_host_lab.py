@@ -8,10 +8,11 @@ import ssl
 import pytest
 from tests.kit.hosts.down_host import CONSENT, KEYS, RETIRED, ThreeHosts
 from tests.kit.projects.environments import CANARY, NEXT
+from tests.kit.waiting import wait_for
 
 pytestmark = [pytest.mark.lab, pytest.mark.timeout(900)]
 
-USERS = "users:\n  metrics: {role: exporter, password: {file: web.secret}}"
+USERS = "users:\n  metrics: {role: exporter, password: {file: metrics.secret}}"
 NEW_USER = "  web: {role: app, password: {file: web.secret}}"
 WEB_PASSWORD = "the-password-of-the-web-servers-0123"
 SCRIPT = """\
@@ -34,17 +35,17 @@ server.shell("{command}")
 def test_a_leaked_password_is_retired_while_a_primarys_host_is_off(lab, tmp_path, mode, front_end):
     site = ThreeHosts(tmp_path, lab, mode)
     site.deploy_with_keys()
+    shards = len(site.primaries())
     site.switch_off(site.hosts[0])
+    wait_for(lambda: len(site.primaries()) == shards, "the failover", 180)
     site.write(site.spec(RETIRED, "slowlog-max-len: 77"))
 
     plain = site.deploy(by=front_end)
-    print(plain)
     assert site.report()["run"]["exit_code"] == 3, plain
     assert not site.report()["run"]["changed"], plain
     assert CONSENT in plain.out + plain.err, plain
 
     allowed = site.deploy(CONSENT, by=front_end)
-    print(allowed)
     assert allowed.code == 0, allowed
     site.password = NEXT
     assert set(site.ask("PING", of=site.members(), password=CANARY)) == {None}
@@ -64,10 +65,13 @@ def test_a_leaked_password_is_retired_while_a_primarys_host_is_off(lab, tmp_path
 @pytest.mark.long
 @pytest.mark.parametrize("mode", ["cluster", "sentinel"])
 def test_users_certificates_and_restarts_reach_the_living_members(lab, tmp_path, mode):
-    (tmp_path / "web.secret").touch(0o600)
-    (tmp_path / "web.secret").write_text(WEB_PASSWORD)
+    for file, password in (("web.secret", WEB_PASSWORD), ("metrics.secret", WEB_PASSWORD[::-1])):
+        (tmp_path / file).touch(0o600)
+        (tmp_path / file).write_text(password)
     proxies = "haproxy: true" if mode == "sentinel" else ""
     site = ThreeHosts(tmp_path, lab, mode, f"tls: true\n{proxies}\n{USERS}")
+    for host in site.hosts if proxies else ():
+        host.exec("systemctl mask haproxy; apt-get update -qq && apt-get install -y -qq haproxy")
     site.deploy_with_keys()
     site.switch_off(site.hosts[2])
     doors = site.members() + [(host.address, 16379) for host in site.living if mode == "sentinel"]
@@ -81,7 +85,6 @@ def test_users_certificates_and_restarts_reach_the_living_members(lab, tmp_path,
     changed = f"{NEW_USER}\n{RETIRED}"
     site.write(site.spec(changed))
     renewal = site.deploy(CONSENT, by="pyinfra")
-    print(renewal)
     assert renewal.code == 0, renewal
     site.password = NEXT
     assert certificates().isdisjoint(old_certificates)
@@ -91,11 +94,9 @@ def test_users_certificates_and_restarts_reach_the_living_members(lab, tmp_path,
     site.write(site.spec(changed, "tcp-backlog: 400"))
     hazard = "restarts-without-replica" if mode == "cluster" else "pauses-writes"
     refused = site.deploy(CONSENT)
-    print(refused)
     assert refused.code == 4, refused
     assert hazard in refused.err
     restarted = site.deploy(CONSENT, hazard)
-    print(restarted)
     assert restarted.code == 0, restarted
     assert {value for _, value in site.ask("CONFIG", "GET", "tcp-backlog")} == {"400"}
     assert site.key_count() == KEYS
@@ -112,14 +113,12 @@ def test_the_consent_covers_neither_running_servers_nor_a_lost_majority(lab, tmp
     site.write(site.spec(RETIRED))
     lab.faults.block_ssh(site.hosts[2])
     running = site.deploy(CONSENT)
-    print(running)
     assert running.code == 3, running
     assert "as running" in running.err
 
     site.switch_off(site.hosts[2])
     site.switch_off(site.hosts[1])
     minority = site.deploy(CONSENT)
-    print(minority)
     assert minority.code == 3, minority
     assert f"{CONSENT} does not apply: 1 of 3" in minority.err
     assert set(site.ask("PING", of=site.members(), password=NEXT)) == {None}
@@ -134,12 +133,10 @@ def test_a_limit_a_preview_a_restart_and_the_users_own_operations(lab, tmp_path)
     limit, allow = ("--limit", "h1", "--limit", "h2"), ("--allow", CONSENT)
 
     plain = site.shardwright("deploy", "cluster.yml", *limit)
-    print(plain)
     assert plain.code == 3, plain
     assert "nothing was changed" in plain.err
     assert CONSENT in plain.err
     preview = site.shardwright("deploy", "cluster.yml", "--dry", *allow)
-    print(preview)
     assert preview.code == 0, preview
     assert "down and behind, and not in this plan: h3:6379" in preview.out
     site.hosts[1].exec(["systemctl", "stop", "shardwright-trial@6379", "shardwright-trial-sentinel@26379"])
