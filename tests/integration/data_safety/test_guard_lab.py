@@ -22,6 +22,10 @@ def test_a_damaged_primary_follows_its_replica_and_drops_its_files_after_three_d
     eventually(lambda: project.keys_in_cluster() == len(KEYS), "all keys are served")
     assert not damaged.is_primary()
 
+    copy = f"{damaged.data}/.shardwright-nodes"
+    damaged.host.exec(f"touch -c -d '3 days ago' {copy}")
+    eventually(lambda: damaged.host.exec(f"find {copy} -mtime -1").stdout, "the watcher vouches for its copy")
+
     watchers = ["pgrep", "-f", f"^/bin/sh .*guard start {damaged.port}"]
     for _ in range(8):  # systemd must not wait for the watcher
         assert damaged.host.exec(watchers).stdout
