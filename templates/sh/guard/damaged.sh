@@ -27,11 +27,12 @@ failed_before() {
 # before they have booted.
 replace_damaged() { # PORT
     damage=$(evident_damage "$data" "$appendonly")
+    if [ -z "$damage" ] && has_retired_aof && ! is_replica; then damage='dump.rdb is missing'; fi
     [ -n "$damage" ] || { failed_before && has_writes; } || return 0
     can_connect || return 0
     find_members "$1"
     [ -n "$shard" ] && ! talk "$address" "$asked" PING || return 0
-    damage=$(data_damage "$data" "$appendonly" "$server" "$(data_settings "$conf")")
+    [ -n "$damage" ] || damage=$(data_damage "$data" "$appendonly" "$server" "$(data_settings "$conf")")
     [ -n "$damage" ] || return 0
     start=$(ticks)
     until find_donor ''; do

@@ -39,10 +39,10 @@ keeps_none() { [ "$appendonly" != yes ] && [ "$(setting save)" = '' ]; }
 
 skips_last_save() { [ "$appendonly" != yes ] && grep -qi '^shutdown-on-sigterm .*nosave' "$conf"; }
 
-has_stale_aof() { [ "$appendonly" = yes ] && { aof_is_stale "$data" || has_retired_aof; }; }
+has_stale_aof() { { [ "$appendonly" = yes ] && aof_is_stale "$data"; } || has_retired_aof; }
 
 # An append-only file that was switched off stays on the disk, and is loaded if the snapshot is gone.
-has_retired_aof() { [ ! -e "$rdb" ] && [ "$(setting appendonly)" != yes ] && ! is_switching && aof_ends_before "$data" "$conf"; }
+has_retired_aof() { [ ! -e "$rdb" ] && [ "$appendonly" != "$(setting appendonly)" ] && ! is_switching && aof_ends_before "$data" "$conf"; }
 
 is_switching() { grep -q '^# appendonly is being switched' "$conf"; }
 
