@@ -102,7 +102,8 @@ VERBS = (
     _verb("stop", "stop --allow stops-servers", way_out="shardwright start"),
     _verb("start", preparation="stopped", way_out="shardwright start"),
     _verb("remove", "remove --allow stops-servers", platforms=ON_HOSTS, way_out="shardwright (deploy|start)"),
-    _verb("backup", BACKUP, preparation="backup_key"),
+    _verb("backup", f"{BACKUP} --keep 1", preparation="earlier_backup"),
+    _verb("backup-drill", "backup drill --from {backup} --identity backup.key", preparation="earlier_backup"),
     # After a crash, a restore can't know which keys clients have deleted, and asks for --start-over.
     _verb("restore-keys", f"{RESTORE} --keys *ballast --start-over", preparation="deleted_keys"),
     _verb(

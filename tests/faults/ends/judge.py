@@ -227,6 +227,8 @@ class Run:
             patiently(lambda: self._require_running(self.old_places), SETTLING)
         if rejected := self.site.rejected_files():
             self.fail("bad-file", f"{len(rejected)} servers would not start: {rejected[0]}")
+        if self.change.name == "backup" and not self.site.has_whole_backup():
+            self.fail("lost", "no backup has its manifest and all its snapshots")
         if self.is_refused:
             text = self.site.configuration()
             assert "maxmemory-samples" in text, "the judge has found the files"

@@ -44,21 +44,20 @@ def stopped(site, obstacles, resources):
     site.run("stop --allow stops-servers")
 
 
-def backup_key(site, obstacles, resources):
+def earlier_backup(site, obstacles, resources):
     key = site.directory / "backup.key"
     if not key.exists():
         subprocess.run(["ssh-keygen", "-q", "-t", "ed25519", "-N", "", "-f", key], check=True, timeout=60)
+    site.run(BACKUP)
 
 
 def deleted_keys(site, obstacles, resources):
-    backup_key(site, obstacles, resources)
-    site.run(BACKUP)
+    earlier_backup(site, obstacles, resources)
     site.members.on_ballast("DEL")
 
 
 def only_a_backup(site, obstacles, resources):
-    backup_key(site, obstacles, resources)
-    site.run(BACKUP)
+    earlier_backup(site, obstacles, resources)
     site.wipe()
 
 

@@ -122,7 +122,7 @@ class Site:
         return consents
 
     def words(self, verb, options):
-        return ["shardwright", verb, "cache.yml", *options, *(f"--allow={name}" for name in self.consents(verb))]
+        return ["shardwright", verb, *options, "cache.yml", *(f"--allow={name}" for name in self.consents(verb))]
 
     def start(self, line, ending="kill", effect=0, pattern=""):
         """Write the files, and start a command. With the defaults, it runs to its end."""
@@ -154,6 +154,13 @@ class Site:
         if code := command.wait():
             raise Unsettled(f"`{line}` exits with {code}: {last_words(command)}")
         self.find_members()
+
+    def has_whole_backup(self):
+        for manifest in self.directory.glob("backups/*/manifest.json"):
+            shards = json.loads(manifest.read_text())["shards"]
+            if all(manifest.with_name(shard["file"]).exists() for shard in shards):
+                return True
+        return False
 
     def end_command(self):
         if self.command and self.command.running:
