@@ -101,3 +101,13 @@ def test_the_next_rebuild_does_not_wait_for_a_held_replica_that_has_taken_over(l
     reboot(lost, lost.ports[2:3])
     assert "still follows it" not in follow_status(lost).err
     assert_has(lost, KEYS)
+
+
+@pytest.mark.long
+def test_status_names_the_rebuild_before_any_server_runs(lost):
+    kill_rebuild(lost, "install the bundle")
+    status = lost.shardwright("status", ".")
+    line = advised("node-silent", status.out + status.err, "shardwright deploy . --from-backup")
+    done = lost.shardwright(*line.replace("DIRECTORY", "sets").split()[1:])
+    assert done.proved, done
+    assert_has(lost, KEYS)

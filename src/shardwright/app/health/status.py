@@ -8,7 +8,7 @@ from dataclasses import replace
 from shardwright.app.data_safety.missing_keys import with_missing_keys
 from shardwright.app.data_safety.unfinished_restore import closed, keeps_clients_out, locked_out, unfinished_findings
 from shardwright.app.health.silence_causes import with_silence_causes
-from shardwright.app.health.unfinished_runs import with_unfinished_run_first
+from shardwright.app.health.unfinished_runs import with_possible_rebuild, with_unfinished_run_first
 from shardwright.app.session import Session
 from shardwright.errors import ObservationError
 from shardwright.model.option_words import ENVIRONMENT
@@ -50,6 +50,8 @@ def _look(session: Session) -> Report:
     elif report.missing:
         report = replace(report, findings=(*report.findings, behind_finding(report.cluster, report.missing)))
     report = with_silence_causes(session.platform, report)
+    if not _any_answers(report):
+        report = with_possible_rebuild(report)
     clients = session.platform.client_findings(report, wait=False)
     return with_missing_keys(session, replace(report, findings=(*report.findings, *clients)))
 

@@ -5,7 +5,9 @@ from __future__ import annotations
 from dataclasses import replace
 
 from shardwright.app.data_safety.unfinished_restore import locked_out
+from shardwright.model.option_words import ENVIRONMENT
 from shardwright.model.report import Report, Severity
+from shardwright.modes.replication.silence_remedies import START_SERVER
 
 _OF_A_REBUILD = (
     *("restore-unfinished", "user-unlike", "users-differ"),
@@ -31,4 +33,15 @@ def with_unfinished_run_first(report: Report) -> Report:
     for finding in others:
         is_effect = finding.severity is Severity.ERROR and not finding.code.startswith(_OTHER_FAULTS)
         findings.append(replace(finding, hint="") if is_effect else finding)
+    return replace(report, findings=tuple(findings))
+
+
+def with_possible_rebuild(report: Report) -> Report:
+    """For a report in which no server answers, so that none can tell of a rebuild.
+
+    If one has ended before it wrote any file, a plain deploy would give clients an empty deployment.
+    """
+    rebuild = f"shardwright deploy {ENVIRONMENT} --from-backup DIRECTORY"
+    hint = f"{START_SERVER}; if a rebuild was interrupted, run that again instead: {rebuild}"
+    findings = [replace(finding, hint=hint) if finding.hint == START_SERVER else finding for finding in report.findings]
     return replace(report, findings=tuple(findings))

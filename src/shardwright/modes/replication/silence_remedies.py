@@ -14,11 +14,14 @@ from shardwright.server.error_replies import lacks_right, runs_function
 
 CUT_OFF = frozenset({"timed-out", "unreachable"})
 """The reasons of silence behind a firewall that drops packets."""
+START_SERVER = (
+    f"shardwright deploy {ENVIRONMENT}  starts it, or says why it does not start; if all were stopped, "
+    f"shardwright start {ENVIRONMENT}  keeps the same primaries"
+)
 _WAYS = {
     "unauthorised": "give the password that the servers have; to change it:  shardwright explain rotating  If it "
     "is lost:  shardwright explain incidents",
-    "refused": f"shardwright deploy {ENVIRONMENT}  starts it, or says why it does not start; if all were stopped, "
-    f"shardwright start {ENVIRONMENT}  keeps the same primaries",
+    "refused": START_SERVER,
     "timed-out": f"check that its host is up; {FIREWALL}. Otherwise the server hangs: read its log, and check its "
     "process (ps). State T means stopped: kill -CONT PID resumes it",
     "unreachable": f"check that its host is up; {FIREWALL}",
