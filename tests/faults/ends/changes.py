@@ -41,6 +41,7 @@ class Change:
         way_out: the run is meant to keep clients out. Then `status` must print this pattern.
         one_way: it can't be reverted, and the next run gets a new deployment.
         quiet: clients stay away, as the manual demands.
+        after_crash: options that the second run needs if a server has crashed.
     """
 
     name: str
@@ -54,6 +55,7 @@ class Change:
     way_out: str = ""
     one_way: bool = False
     quiet: bool = False
+    after_crash: str = ""
 
     def fits(self, commit):
         return replace(commit, **self.before) == commit
@@ -93,6 +95,8 @@ EDITS = (
 )
 BACKUP = "backup --to backups --recipients backup.key.pub"
 RESTORE = "restore --from {backup} --identity backup.key"
+IMPORT = {"platforms": ON_HOSTS, "preparation": "other_server", "quiet": True, "after_crash": "--allow overwrites-keys"}
+"""After a crash, the servers can't rule out that clients have deleted the missing keys."""
 VERBS = (
     _verb("restart"),
     _verb("apply", before={"samples": 5}, edit={"samples": 7}),
@@ -109,14 +113,9 @@ VERBS = (
     _verb(
         "rebuild", RESTORE, platforms=ON_HOSTS, preparation="only_a_backup", way_out="restore|from.backup", quiet=True
     ),
-    _verb("import", "import --from source/dump.rdb", platforms=ON_HOSTS, preparation="other_server", quiet=True),
+    _verb("import", "import --from source/dump.rdb", **IMPORT),
     _verb(
-        "cut-over",
-        "import --from {source} --cut-over --allow fences-source",
-        platforms=ON_HOSTS,
-        preparation="other_server",
-        way_out="shardwright import",
-        quiet=True,
+        "cut-over", "import --from {source} --cut-over --allow fences-source", way_out="shardwright import", **IMPORT
     ),
 )
 CHANGES = {change.name: change for change in (*EDITS, *VERBS)}

@@ -291,7 +291,8 @@ class Run:
             self.site.commit = replace(self.old, spares=self.new.spares)
             line = {"stop": "start", "remove": "deploy", "restart": "deploy"}.get(self.change.name, line)
         self.site.begin_run()
-        return self._prove(line) and (line != self.change.command or self._complete())
+        options = self.change.after_crash if self.crashed_at else ""
+        return self._prove(f"{line} {options}".strip()) and (line != self.change.command or self._complete())
 
     def _complete(self):
         """Some verbs leave no deployment that runs as its files say."""
