@@ -181,3 +181,22 @@ def test_a_primary_whose_only_replica_is_down_restarts_with_consent(lab, tmp_pat
     assert restarted.code == 0, restarted
     assert site.ask("CONFIG", "GET", "tcp-backlog", of=primary) == [["tcp-backlog", "400"]]
     assert site.ask("GET", "greeting", of=primary) == ["hello"]
+
+
+@pytest.mark.long
+def test_an_upgrade_goes_ahead_and_the_host_gets_it_when_it_is_back(lab, tmp_path):
+    site = ThreeHosts(tmp_path, lab, "cluster")
+    site.write(site.spec().replace("bundled", '{product: valkey, version: "8.0", suite: bookworm-backports}'))
+    site.deploy_with_keys()
+    site.switch_off(site.hosts[2])
+    site.write(site.spec())
+    upgrade = site.deploy(CONSENT, "restarts-without-replica")
+    assert upgrade.code == 0, upgrade
+    assert {info["valkey_version"][:2] for info in site.ask("INFO")} == {"9."}
+
+    lab.start(site.hosts[2])
+    site.living = [*site.hosts]
+    whole = site.deploy(CONSENT)
+    assert site.report()["verdict"] == "proved", whole
+    assert {info["valkey_version"][:2] for info in site.ask("INFO")} == {"9."}
+    assert sum(site.ask("DBSIZE")) == 2 * KEYS
