@@ -81,8 +81,8 @@ def test_a_replica_that_loses_its_disk_meanwhile_joins_again(gone, wiped):
     ("numbers", "seconds", "reason", "may_pass"),
     [
         ((0, 1), 90, "no primary answers for 5,462 slots", False),
-        ((0, 2), 90, "1 of 3 primaries answer, which is no majority", False),
-        ((0,), 1, "no primary answers for 5,462 slots", True),
+        ((0, 2), 90, "1 of 3 primaries are left, which is no majority", False),
+        ((0,), 1, "other servers still count 10.0.0.1:6379 as running", True),
         ((1,), 1, "other servers still count 10.0.0.2:6379 as running", True),
     ],
 )

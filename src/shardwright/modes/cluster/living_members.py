@@ -15,7 +15,8 @@ from shardwright.model.wording import count
 from shardwright.modes.cluster.domain_losses import owner_count
 from shardwright.modes.cluster.drained_nodes import owner_in
 from shardwright.modes.cluster.election_times import failed_flag_limit, failover_limit
-from shardwright.modes.cluster.state import ClusterState
+from shardwright.modes.cluster.observation import Health
+from shardwright.modes.cluster.state import ClusterState, StrangerState
 from shardwright.modes.cluster.survivors import is_displaced, survivors
 from shardwright.modes.cluster.topology import Shard, Topology
 from shardwright.modes.replication.down_members import Obstacle
@@ -26,9 +27,12 @@ def obstacle(topology: Topology, state: ClusterState) -> Obstacle | None:
     if unserved := unserved_slots(state):
         living, owners = sum(bool(node.slots) for node in state.nodes.values()), owner_count(state)
         if owners and 2 * living <= owners:
-            return Obstacle(f"{living} of {owners} primaries answer, which is no majority")
+            return Obstacle(f"{living} of {owners} primaries are left, which is no majority")
         gone = [stranger for stranger in state.strangers if stranger.slots]
         may_elect = bool(gone) and all(survivors(state, owner) for owner in gone)
+        running = [owner for owner in gone if owner.health is Health.OK and not owner.dead]
+        if may_elect and running:
+            return _still_running(topology, running[0])
         reason = f"no primary answers for {count(len(unserved), 'slot')}"
         return Obstacle(reason, failover_limit(topology) if may_elect else 0.0)
     # A server that only we can't reach would lose its link when a password is retired.
@@ -37,8 +41,13 @@ def obstacle(topology: Topology, state: ClusterState) -> Obstacle | None:
         address = stranger.address, stranger.port
         has_failed = stranger.dead or is_displaced(state, stranger) or address in stopped
         if stranger.slots or not has_failed:
-            return Obstacle(f"other servers still count {host_port(*address)} as running", failed_flag_limit(topology))
+            return _still_running(topology, stranger)
     return None
+
+
+def _still_running(topology: Topology, stranger: StrangerState) -> Obstacle:
+    address = host_port(stranger.address, stranger.port)
+    return Obstacle(f"other servers still count {address} as running", failed_flag_limit(topology))
 
 
 def unserved_slots(state: ClusterState) -> SlotSet:

@@ -63,6 +63,9 @@ def obstacle(topology: Topology, state: State) -> Obstacle | None:
     options = dict(topology.options)
     notice = int(options["down-after-milliseconds"]) / 1000 + MARGIN
     if state.primary is None or state.servers[state.primary].primary is not None:
+        for seat, watch in state.watches.items():
+            if not watch.doubts and watch.primary not in _asked(state):
+                return Obstacle(f"{seat} still counts {host_port(*watch.primary)} as running", notice)
         may_elect = len(state.watches) >= topology.votes_needed
         election = notice + 2 * int(options["failover-timeout"]) / 1000
         return Obstacle("the Sentinels name no primary that answers", election if may_elect else 0.0)
