@@ -18,6 +18,7 @@ ask_server() {
     [ "$mode" = sentinel ] || set -- "$1" "$2" 'CLUSTER NODES'
     talk "$@" 'INFO server' 'INFO stats' 'INFO replication' 'INFO persistence' 'INFO keyspace'
     case $? in 0) heard=said ;; 1) heard=refused ;; *) heard=silent words=$(printf '%s\n' "$said" | tail -n 1) ;; esac
+    words=${words#*:SSL routines:} # what comes before differs each time, and would fill the log
     [ "$heard" = said ] || return 1
     # It lists the node ports, which are for clients outside.
     [ "$exposed" != NodePort ] || said=$(printf '%s\n' "$said" | sed "s/:[0-9]*@/:$asked@/")
@@ -31,6 +32,8 @@ EOF
     [ "$role" != - ] || heard=silent
     [ "$heard" = said ]
 }
+
+rejects_certificate() { says 'certificate verify failed|alert (certificate expired|unknown ca)'; } # after `talk`
 
 read_answer() {
     awk -v me="${me-}" -v slot="${slot:--1}" '

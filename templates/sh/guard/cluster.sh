@@ -25,7 +25,37 @@ find_members() { # PORT
     [ "$platform" = hosts ] || find_pods "$1"
 }
 
-look_around() { ask_members; }
+look_around() {
+    ask_members
+    [ -n "$doubt" ] && [ "$platform" = hosts ] || return 0
+    if has_expired; then
+        add_standing excluded 'the cluster bus' 'would reject the expired certificate of this host; a deploy renews it'
+    elif [ -z "$heir$best" ] && lacks_voters; then
+        add_standing excluded 'half of the primaries or more' 'do not answer, or reject the certificate of this host'
+    fi
+}
+
+has_expired() {
+    [ "$(setting tls-cluster)" = yes ] || return 1
+    openssl verify -CAfile "$config_root/ca.crt" -untrusted "$config_root/server.pem" "$config_root/server.pem" 2>&1 |
+        grep -q 'certificate has expired'
+}
+
+lacks_voters() { # it asks only if a replica that may have replaced this primary is missing
+    # After a long absence, the other hosts may be booting right now. A server that has just crashed does not wait for that.
+    [ "$written" -gt 0 ] && [ $(($(date +%s) - written)) -gt 600 ] || silent_at=${silent_at:--20}
+    case $own_copy$standings in *silent*) ;; whole*) return 1 ;; *stopped*) ;; *) return 1 ;; esac
+    # shellcheck disable=SC2046  # four numbers
+    set -- "$own_copy" $(count_primaries)
+    ! is_cut_off "$@" 20 || silent_at=$waited
+    is_cut_off "$@" $((waited - ${silent_at:-0}))
+}
+
+count_primaries() { # prints the numbers of `is_cut_off`
+    awk "$place_of"'$3 ~ /^master/ && $9 ~ /^[0-9]/ && $2 !~ /^:/ { print place_of($2) }' "$nodes" | while read -r peer; do
+        { talk "${peer%:*}" "${peer##*:}" PING; echo "$? $(fact rejects_certificate)"; } &
+    done | awk '{ seen[$0]++ } END { print NR + 1, seen["2 yes"] + 0, seen["2 no"] + 0, seen["1 no"] + 0 }'
+}
 
 judge_outsider() { add_standing older "$1" ''; } # ADDRESS:PORT of a node that has left this shard, or was never in it
 

@@ -151,11 +151,22 @@ sentinels_verdict() (
     fi
 )
 
+# Succeeds if a cluster's primary would start without a majority. Nobody might tell it that it was replaced, and it would accept
+# writes for a node timeout. Of the other primaries, some reject its certificate, are silent, or are stopped.
+is_cut_off() (
+    own=$1 primaries=$2 rejecting=$3 silent=$4 stopped=$5
+    booting=$6 # seconds for which the hosts of the stopped ones may have been up. After 20, they may wait for this one.
+    [ "$booting" -lt 20 ] || stopped=0
+    [ "$own" != whole ] || silent=0 stopped=0 # a stop hands over, unless all servers stop
+    [ $(((rejecting + silent + stopped) * 2)) -ge "$primaries" ]
+)
+
 # Succeeds while a primary has to wait for a member with this standing.
 must_wait() (
     own=$1 standing=$2 waited=$3
-    case $standing in stopped | silent | loading | unsettled) ;; *) return 1 ;; esac
+    case $standing in stopped | silent | loading | unsettled | excluded) ;; *) return 1 ;; esac
     case $own,$standing in
+    *,excluded) return 0 ;;
     whole,*) return 1 ;;
     *,unsettled) return 0 ;; # it may have been replaced long ago, and Sentinels would elect it like a replica
     synced,*) return 1 ;;
@@ -172,15 +183,16 @@ must_wait() (
 #   newer      see `is_newer`                      silent     no answer, or one that can't be judged
 #   older      has nothing that the disk lacks     loading    still reads its data
 #   electable  older, but it may win an election   unsettled  the Sentinels have not decided
-#                                                  unwatched  most Sentinels know no primary
+#   excluded   the voters reject it, or are away   unwatched  most Sentinels know no primary
 decide() (
     own=$1 allowed=$2 waited=$3
     shift 3
-    successor=no newer=no electable=no unwatched=no unseen=no pending=no
+    successor=no newer=no electable=no unwatched=no unseen=no pending=no excluded=no
     for standing in "$@"; do
         case $allowed,$standing in
-        yes,silent | yes,stopped) continue ;; # the operator has given up their data
+        yes,silent | yes,stopped | yes,excluded) continue ;; # the operator has given up their data
         *,successor) successor=yes ;;
+        *,excluded) excluded=yes ;;
         *,newer) newer=yes ;;
         *,electable) electable=yes ;;
         *,unwatched) unwatched=yes ;;
@@ -190,6 +202,8 @@ decide() (
     done
     if [ "$allowed" = yes ] && [ "$own" != none ]; then
         echo lead
+    elif [ "$excluded" = yes ]; then
+        echo wait
     elif [ "$successor" = yes ]; then
         echo follow
     elif [ "$unwatched" = yes ] && { [ "$own" = none ] || [ "$newer" = yes ]; }; then

@@ -52,8 +52,20 @@ look_around() { # PORT
     case $verdict,$own_copy in successor,* | unwatched,none) ;; *) ask_members ;; esac
     # If all other servers follow this one, none has replaced it, whatever the silent Sentinels know.
     [ "$verdict" != confirmed ] && [ "$verdict,$doubt$follow" != unsettled, ] || return 0
+    [ "$verdict" != unsettled ] || [ -z "$rejecting" ] || verdict=excluded
+    # After a split, most Sentinels may not have heard yet that this server was promoted. The higher epoch will win.
+    if [ "$verdict" = successor ] && [ -n "$leads" ]; then
+        [ "$(highest_epoch "$leads")" -le "$(highest_epoch "$opposing")" ] || verdict=excluded
+    fi
     add_standing "$verdict" 'the Sentinels' "have no majority for a primary:${naming%;}"
 }
+
+highest_epoch() ( # SENTINELS: of the failovers that they know of
+    for sentinel in $1; do
+        to_sentinel "SENTINEL MASTER $primary_name"
+        value_of config-epoch
+    done | sort -n | awk '{ last = $0 } END { printf "%.0f", last }'
+)
 
 judge_outsider() { # ADDRESS:PORT of a server that does not follow this one, after `ask_server`
     case $(outsider_standing "$own_copy" "$role" "$link" "$filled" "$(fact says '^total_net_repl_input_bytes:[1-9]')") in
@@ -182,9 +194,10 @@ start_as_replica() { # ADDRESS:PORT of its primary, or nothing
     printf 'replicaof %s %s\n' "${primary%:*}" "${primary##*:}" >>"$data/started.conf" || unwritable "$data/started.conf"
 }
 
-# Sets `verdict`; `leads`, the Sentinels that name this server; `follow`, another primary that one names; `naming`, all in words.
+# Sets `verdict`; `leads`, the Sentinels that name this server; `opposing`, those that name another, such as `follow`;
+# `rejecting`, whether one refuses this host, which may have missed a new password or certificate; `naming`, all in words.
 count_votes() { # PORT
-    count=0 for_me=0 for_another=0 for_nobody=0 naming='' follow='' leads=''
+    count=0 for_me=0 for_another=0 for_nobody=0 naming='' follow='' leads='' opposing='' rejecting=''
     for where in $sentinels; do
         talk "${where%:*}" "${where##*:}" "SENTINEL GET-MASTER-ADDR-BY-NAME $primary_name" ${hang_up:+"$hang_up"}
         named=$(printf '%s\n' "$said" | awk -v raw="$hang_up" '
@@ -193,12 +206,14 @@ count_votes() { # PORT
             { before = last; last = $0 }
             /^\*-1$/ { print "nobody" }
             /^\*2$/ { getline; getline host; getline; getline port; print host ":" port }')
-        count=$((count + 1)) naming="$naming $where names ${named:-nobody, as it does not answer};"
+        why='does not answer'
+        if says '^-NOAUTH' || rejects_certificate; then rejecting=yes why='rejects the password or certificate of this host'; fi
+        count=$((count + 1)) naming="$naming $where names ${named:-nobody, as it $why};"
         case $named in
         '') ;;
         "$address:$1") for_me=$((for_me + 1)) leads="$leads $where" ;;
         nobody) for_nobody=$((for_nobody + 1)) ;;
-        *) for_another=$((for_another + 1)) follow=$named ;;
+        *) for_another=$((for_another + 1)) follow=$named opposing="$opposing $where" ;;
         esac
     done
     verdict=$(sentinels_verdict "$count" "$for_me" "$for_another" "$for_nobody")

@@ -26,7 +26,8 @@ settle_role() { # PORT OWN-COPY: returns when the server may start. Sets `doubt`
         esac
         wait_because "waiting before it starts: $waits"
         stop_waiting "$waited" && return 0
-        nap 0.2
+        case $standings in *excluded*) nap 2 ;; *) nap 0.2 ;; esac # that may last all night, and the others log each try
+        secret=$(login_of "$conf") # a deploy may bring the password that the others have
     done
 }
 

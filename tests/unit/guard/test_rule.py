@@ -33,8 +33,11 @@ says() {{ [ "$role" = master ]; }}
 ask_server() {{ eval "answer_$1"; }}
 ask_saved_at() {{ echo "$saved"; }}
 count_votes() {{ verdict=$(sentinels_verdict $votes); }}
+highest_epoch() {{ echo "$1"; }}
+has_expired() {{ [ -n "$expired" ]; }}
+count_primaries() {{ echo "$voters"; }}
 outcome() {{
-    me=p naming='' words='' size='' alive='' gone='' link=down allowed=''
+    platform=hosts me=p naming='' words='' size='' alive='' gone='' link=down allowed=''
     [ "$1" = no ] || allowed=/
     choose_action 1
     case $action in elect | promote) echo "$action ${{best%:*}}" ;; *) echo "$action" ;; esac
@@ -121,7 +124,7 @@ def call_of(state: State) -> str:
     facts, votes = state.facts, state.facts.get("votes", "")
     crashed, importing, allowed = ("yes" if name in facts else "no" for name in ("crashed", "importing", "allowed"))
     files = next((name for name in ("lost", "stale") if name in facts), "current")
-    lines, shard = [], ""
+    lines, shard, voters = [], "", facts.get("primaries", "++")
     for peer in state.peers:
         lines.append(f"answer_{peer.name}() {{ {answer_of(peer, state)}; }}")
         shard += f"{peer.name}:1 slave{',fail' * peer.failed} {(WRITTEN + peer.lead) * 1000}\n"
@@ -129,6 +132,9 @@ def call_of(state: State) -> str:
         f"shard='{shard}' waited={facts.get('waited', 0)} written={0 if files == 'lost' else WRITTEN}",
         f"disk_id={'usual' * state.has_offsets} disk_offset={OFFSET} follow={'a:1' * ('a' in votes)}",
         f"votes='{len(votes)} {votes.count('m')} {votes.count('a')} {votes.count('n')}'",
+        f"rejecting={'yes' * ('r' in votes)} leads={facts.get('epoch', '')} opposing=5",
+        f"voters='{1 + len(voters)} {voters.count('r')} {voters.count('-')} {voters.count('s')}'",
+        f"expired={'yes' * ('expired' in facts)} silent_at={facts.get('silent_at', '')}",
         f"own_copy=$(own_copy {state.persistence} {files} {crashed} {importing})",
         f"best={'a:1' * ('overtaken' in facts)}",
         f"consent_time={WRITTEN + int(facts['allowed']) if facts.get('allowed') else NOW}",
