@@ -32,7 +32,7 @@ PAUSERS = {
     "modes/sentinel/control/fail_over.py",
 }
 """Their pauses end by themselves."""
-USER_CHANGERS = {"server/logins.py", "server/users.py", "server/greeting_ban.py"}
+USER_CHANGERS = {"server/logins.py", "server/users.py", "server/greeting_ban.py", "modes/security/behind.py"}
 """`verify` compares what they set."""
 
 

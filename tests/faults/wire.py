@@ -53,7 +53,7 @@ class Connection:
             self.socket = context.wrap_socket(self.socket)
         self.replies = self.socket.makefile("rb")
         try:
-            self.call("AUTH", password)
+            self.call("AUTH", *([password] if isinstance(password, str) else password))  # or (user, password)
         except BaseException:
             self.close()
             raise

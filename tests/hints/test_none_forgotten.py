@@ -37,6 +37,8 @@ ELSEWHERE = {
     ),
     "integration/pyinfra/test_inventory_lab.py::test_sentinels_from_a_pyinfra_inventory": "host-vanished",
     "integration/data_safety/test_two_sites_lab.py::test_the_hint_gives_each_shard_its_second_site": "domain-shared",
+    "integration/data_safety/test_returning_host_lab.py::"
+    "test_a_password_leaks_while_a_host_is_down_for_days": "member-behind password-retired",
     "integration/backup/test_shared_backups.py::test_each_keeps_and_gets_its_own_backups": "backup-of-another",
     "integration/data_safety/test_newest_copy.py::"
     "test_replicas_take_over_from_all_silent_primaries_and_these_follow_later": "shard-data",

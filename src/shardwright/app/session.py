@@ -83,6 +83,7 @@ class Session:
         keys: see `RunContext`.
         large_keys: see `RunContext`.
         down: see `RunContext`.
+        stopping: the members that a previewed deploy would stop first. They seem to be stopped.
         unreachable: the members whose host has cost this run a time-out. Nobody connects to them again, or to `down`.
     """
 
@@ -110,6 +111,7 @@ class Session:
     large_keys: dict[Seat, list[LargeKey]] = field(default_factory=dict, repr=False)
     failure: ShardwrightError | None = None
     down: frozenset[Seat] = frozenset()
+    stopping: frozenset[Seat] = frozenset()
     unreachable: dict[Seat, Silence] = field(default_factory=dict)
 
     def __post_init__(self) -> None:
@@ -196,6 +198,7 @@ class Session:
         from shardwright.adapters.resp import RespTransport  # redis-py is slow to import
 
         skipped = {seat: Silence(seat, "unreachable", "it is down") for seat in self.down}
+        skipped |= {seat: Silence(seat, "refused", "the deploy would stop it first") for seat in self.stopping}
         return RespTransport(
             self.environment.addresses, login, connect=self.connect, silences=skipped | self.unreachable
         )

@@ -57,6 +57,9 @@ class Site(Protocol):
     def rewriting(self) -> tuple[Seat, ...]:
         """The servers that may run; empty if `prepare` rewrites the configuration of none of them."""
 
+    def catch_up(self) -> None:
+        """Deal with members that have passwords or CAs which have left `cluster.yml`. Call `inspect` first."""
+
     def switches_together(self) -> bool:
         """Whether `prepare` writes a change that all running servers must be asked about: see `has_switch`."""
 

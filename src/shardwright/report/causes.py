@@ -8,10 +8,10 @@ from shardwright.model.report import Finding, Severity
 
 CAUSES = (
     *("tls-expired", "tls-not-yet-valid", "tls-wrong-ca", "tls-name-mismatch", "tls-usage", "tls-settings"),
-    *("loses-shard", "shard-silent", "node-silent", "majority-lost"),
+    *("loses-shard", "shard-silent", "member-behind", "node-silent", "majority-lost"),
     *("duplicate-node-id", "unknown-member", "not-alone"),
     *("persistence-failing", "memory-full", "clients-full"),
-    *("user-unlike", "replication-password", "replication-login"),
+    *("password-retired", "user-unlike", "replication-password", "replication-login"),
     *("copies-repeat", "keys-hidden"),
 )
 """Codes that name a fault, and not only its effect. A fault may be the reason for those after it."""

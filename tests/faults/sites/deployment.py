@@ -43,8 +43,8 @@ class Layout:
 
 
 @contextmanager
-def two_sites(lab, directory, layout):
-    hosts = lab.fresh(len(layout.zones))
+def two_sites(lab, directory, layout, file_system=""):
+    hosts = lab.fresh(len(layout.zones), file_system=file_system)
     far_hosts = [host for host, zone in zip(hosts, layout.zones, strict=True) if zone != NEAR]
     sites = Sites(lab, directory, layout, hosts, Link(far_hosts, ROUND_TRIP))
     sites.succeed("deploy")  # behind the link, hosts can't install packages

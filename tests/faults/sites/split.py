@@ -14,8 +14,8 @@ from tests.faults.sites.deployment import LIMIT, NEAR, TIMEOUT
 from tests.faults.wire import Connection
 from tests.faults.writers import Writers
 
-FAR_SITE = ("runs", "fails-over", "boots-early", "boots-late")
-"""What the far site does meanwhile. It boots before or after the link is back."""
+FAR_SITE = ("runs", "fails-over", "boots-early", "boots-late", "power-cut")
+"""What the far site does meanwhile. It boots before or after the link is back, or loses power with the near site."""
 WRITES = 150
 
 
@@ -64,6 +64,10 @@ def split(sites, far_site, seed=1, *, previews=False):
         if far_site != "boots-late":
             sites.link.beyond(lambda: _write_far(sites, far_writes, seed))
         _await_writes(near_writes)
+    if far_site == "power-cut":
+        _cut_all_power(sites)
+
+    with Writers(sites.near, near_writes, f"{seed}.healed", range(1)):
         sites.link.heal()
         if far_site == "boots-late":
             sites.lab.power_on(*sites.far_hosts)
@@ -74,8 +78,20 @@ def split(sites, far_site, seed=1, *, previews=False):
     values = patiently(lambda: _read_equal_members(sites), LIMIT)
     problems += compare_history(near_writes, values)[0]
     tokens = {write.token for write in far_writes if write.token and write.outcome is Outcome.CONFIRMED}
-    problems += [Problem("not-aside", token) for token in tokens - _tokens_aside(sites, report)]
+    verdict = "(?:was replaced|keeps earlier)" if far_site == "power-cut" else "was replaced"
+    problems += [Problem("not-aside", token) for token in tokens - _tokens_aside(sites, report, verdict)]
     return Result(promotion, _confirmed(near_writes), len(tokens), problems)
+
+
+def _cut_all_power(sites):
+    """The far site boots first, and with its majority, it serves its own data again."""
+    for host in sites.hosts:  # servers do so each second. What a cut alone loses is not judged here.
+        host.exec(f"sync -d /var/lib/shardwright/{NAME}/*/appendonlydir/*.aof")
+    sites.lab.cut_power(*sites.hosts)
+    sites.link.heal()
+    sites.lab.power_on(*sites.far_hosts)
+    patiently(sites.far.primaries, LIMIT)
+    sites.lab.power_on(*(host for host in sites.hosts if host not in sites.far_hosts))
 
 
 def _compare_steps(preview, reports):
@@ -135,10 +151,10 @@ def _read_equal_members(sites):
     return sites.all.read()
 
 
-def _tokens_aside(sites, report):
-    """The far site's tokens in the directories that the report names."""
+def _tokens_aside(sites, report, verdict):
+    """The far site's tokens in the directories that the report names with this verdict."""
     tokens = set()
-    for host, path in set(re.findall(r"(h\d+):\d+ was replaced .*? in (/\S+/aside/[\w+]+)", report)):
+    for host, path in set(re.findall(rf"(h\d+):\d+ {verdict} .*? in (/\S+/aside/[\w+]+)", report)):
         search = rf"grep -rhaoE '[0-9]+\.far\.[0-9]+\.[0-9]+' {path}"
         tokens.update(sites.lab.host(host).exec(f"{search}; true").stdout.split())
     return tokens

@@ -67,6 +67,13 @@ def test_the_chosen_side_wins_every_shard(lab, tmp_path, layout, far_site):
 
 
 @pytest.mark.long
+@pytest.mark.parametrize("layout", [Layout("sentinel", "aab", "a"), Layout(primary_zone="a")], ids=str)
+def test_the_chosen_side_still_wins_after_a_power_cut_in_both_sites(lab, tmp_path, layout):
+    with two_sites(lab, tmp_path, layout, "ext4") as sites:
+        assert_wins(sites, "power-cut")
+
+
+@pytest.mark.long
 @pytest.mark.parametrize("layout", [Layout("cluster", "bbaaa", "a"), Layout("sentinel", "bbaa", "a")], ids=str)
 def test_maintenance_leaves_the_primaries_in_their_zone(lab, tmp_path, layout):
     with two_sites(lab, tmp_path, layout) as sites:

@@ -206,6 +206,9 @@ class BadDay:
 
     inspect = look
 
+    def catch_up(self) -> None:
+        pass
+
     def needs_survey(self) -> bool:
         return not all(one.up for one in self.members) or not self.majority
 

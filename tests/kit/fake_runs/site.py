@@ -55,6 +55,9 @@ class FakeSite:
     def rewriting(self) -> tuple[Seat, ...]:
         return () if self.hosts.files == self.wanted else tuple(self.started())
 
+    def catch_up(self) -> None:
+        pass
+
     def switches_together(self) -> bool:
         return False
 

@@ -201,6 +201,7 @@ class Deploy:
                 raise self._with_other_reasons(refusal) from None
             if self.knows_options:
                 refuse_down_members(self.session)
+        self.session.site.catch_up()  # the survey could not read a server that refuses us
         self.survey()
 
     def _preview_inspection(self) -> None:

@@ -9,6 +9,7 @@ from __future__ import annotations
 from collections.abc import Collection, Sequence
 
 from shardwright.app.hosts import check_passwords, nodes_conf_copies
+from shardwright.app.hosts.locked_out import locked_out_instances
 from shardwright.app.session import Session
 from shardwright.errors import ShardwrightError
 from shardwright.model.hazard_kind import HazardKind
@@ -55,6 +56,11 @@ def inspect_host(
         errors = access.refusals(inspection)
     if needs_consent and all(map(is_about_an_edit, errors)):
         errors += access.missing_consents(inspection, (*session.request.allow, *allowed))
+        has_other_ca = any(error.code == "tls-other-ca" for error in errors)
+        inspection.locked_out = locked_out_instances(session, inspection, has_other_ca=has_other_ca)
+    if inspection.locked_out:
+        access.judge(inspection)
+        return tuple(error for error in errors if error.code != "tls-other-ca")
     if not leave_servers_in_reach(errors):
         return errors
     if not errors:

@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING, Any
 from shardwright.app.down_members import silent_hosts
 from shardwright.app.environment import Environment
 from shardwright.app.front_end import FrontEnd
-from shardwright.app.hosts import check_passwords, firewall, nodes_conf_copies, takeover
+from shardwright.app.hosts import catch_up, check_passwords, firewall, nodes_conf_copies, takeover
 from shardwright.app.hosts.configure_host import inspect_host, stage_changes
 from shardwright.app.hosts.hosts_over_ssh import open_connections, through_hosts
 from shardwright.app.hosts.left_out_sentinels import refuse_missing_sentinels
@@ -249,6 +249,11 @@ class HostSite(RunHosts):
             for line in warning_lines(host.summary for host in self.included):
                 self.session.warn(line)
 
+    def catch_up(self) -> None:
+        """See `Site.catch_up`."""
+        catch_up.stop_locked_out(self)
+        catch_up.retire_missed(self)
+
     def check_each(self, *, needs_consent: bool) -> None:
         """The part of `inspect` that each host passes on its own. See `inspect_host`."""
         self._skip_down_hosts()
@@ -269,6 +274,7 @@ class HostSite(RunHosts):
         if not refusals:  # a run meets these last
             refusals += self._refused_starts()
         places = [replace(place, refusals=tuple(e for e in place.refusals if e in refusals)) for place in places]
+        places = catch_up.announced(self, places)
         shared = [error for error in refusals if error not in own]
         return replace(places[0], refusals=(*places[0].refusals, *shared)), *places[1:]
 
@@ -454,6 +460,8 @@ class HostSite(RunHosts):
             changes = stage_changes(host, stage, stages, settled=settled)
             return changes if settled else self.pending.hold_back(host, changes)
 
+        if Stage.FILES in stages:  # a play may lack the task that calls `catch_up`
+            catch_up.stop_locked_out(self)
         for stage in Stage:
             if stage not in stages:
                 continue

@@ -184,6 +184,9 @@ class PodSite:
             self.session.environment = replace(self.session.environment, seats=seats)
         return running
 
+    def catch_up(self) -> None:
+        """Does nothing: a pod that starts reads the current Secrets."""
+
     def switches_together(self) -> bool:
         """See `Site.switches_together`. Ports can't change, and each pod has its own list of modules."""
         return self.platform.switches_persistence

@@ -13,6 +13,7 @@ from typing import Any
 
 from shardwright.app.deploy.in_parts import hosts_of
 from shardwright.app.front_end import FrontEnd
+from shardwright.app.hosts.catch_up import restart_lines
 from shardwright.app.hosts.configure_host import stage_changes
 from shardwright.app.hosts.site import HostSite
 from shardwright.app.open_session import open_session
@@ -65,10 +66,12 @@ def look(
         site.check_each(needs_consent=bool(stages))
     blueprint, state = inspection.blueprint_and_state
     wanted, starts = inspection.wanted(), restarts.start_states(blueprint, state)
+    changes = {stage: [change.text for change in wanted.of(stage)] for stage in Stage}
+    changes[Stage.SERVICES] += restart_lines(inspection)
     return {
         "changed": False,
         "host": host.name,
-        "wanted": {name: [change.text for change in wanted.of(stage)] for name, stage in STAGES.items()},
+        "wanted": {name: changes[stage] for name, stage in STAGES.items()},
         "starts": {seat.name: asdict(start) | {"named": sorted(start.named)} for seat, start in starts.items()},
         "deferred": list(wanted.deferred),
         "old_servers": [instance.name for instance in awaiting_takeover(blueprint, state)],

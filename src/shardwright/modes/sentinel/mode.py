@@ -100,10 +100,10 @@ class SentinelMode:
 
     def obstacle_without(self, context: RunContext) -> Obstacle | None:
         """See `Mode.obstacle_without`."""
-        from shardwright.modes.sentinel.control.sentinel_passwords import forecast
-
-        topology = self._reached(context)
-        transport = forecast(topology, context).context.transport
+        topology, transport, rotation = self._reached(context), context.transport, context.rotation
+        if rotation is not None and context.security.closed:  # a member that refuses all logins may only be behind
+            survey = rotation.survey_users((*topology.all_servers, *topology.all_sentinels))
+            transport = rotation.transport_with_working_logins(survey)
         # With `down`, the state would not show what the Sentinels think of those members.
         return obstacle(topology, observe(replace(topology, down=frozenset()), transport))
 

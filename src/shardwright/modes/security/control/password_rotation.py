@@ -42,8 +42,10 @@ from shardwright.ports import Answer, Command, Reply, ReplyError, RequireLock, T
 from shardwright.server.error_replies import lacks_right
 from shardwright.server.logins import (
     ASKED,
+    accepted,
     admit_commands,
     limit_commands,
+    listed_users,
     passwords,
     retire_commands,
     standing,
@@ -152,6 +154,14 @@ class Rotation:
                 silences.pop(seat, None)
             left = dict.fromkeys(e for e in left if e in silences and silences[e].reason == "unauthorised")
         return Survey(standings, entered, silences, replies)
+
+    def survey_users(self, seats: Iterable[Seat]) -> Survey:
+        """Like `survey`, but asks only for the users. So it works for servers and Sentinels alike."""
+
+        def read(replies: Sequence[Reply], security: Security) -> AuthState:
+            return accepted(listed_users(replies), security)
+
+        return self.survey(seats, questions=(("ACL", "LIST"),), read=read)
 
     def _logins(self) -> tuple[Login | None, ...]:
         """All logins to try. If the default user may have no password yet, the last one is None: no login at all."""

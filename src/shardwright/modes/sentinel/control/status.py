@@ -5,6 +5,7 @@ from __future__ import annotations
 from shardwright.model.report import Report
 from shardwright.modes.replication.primary_findings import WRITE_SETTINGS, primary_findings
 from shardwright.modes.run_context import RunContext
+from shardwright.modes.security.control.members_behind import with_members_behind
 from shardwright.modes.sentinel.control.check_passwords import check_passwords
 from shardwright.modes.sentinel.control.check_proxies import check_proxies
 from shardwright.modes.sentinel.control.observe import observe
@@ -23,4 +24,5 @@ def status(topology: Topology, context: RunContext) -> Report:
     ]
     if not state.silences:  # the proxy on a silent host would be another wait
         found += check_proxies(topology, state, context.transport)
-    return verify(topology, state, found)
+    report = verify(topology, state, found)
+    return with_members_behind(report, state.servers, state.sentinels, state.silences.values(), context.rotation)

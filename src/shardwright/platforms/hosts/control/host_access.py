@@ -61,6 +61,7 @@ class HostInspection:
         drift: the result of `compare`, if the run asks for it.
         clock: the host's clock minus ours and the possible error, in seconds.
         starts_empty: whether the run has that consent for this host.
+        locked_out: the instances that must stop before the host can catch up with new passwords or CAs.
     """
 
     spec: HostSpec
@@ -75,6 +76,7 @@ class HostInspection:
     drift: HostDrift = field(default_factory=HostDrift)
     clock: tuple[float, float] = (0.0, 0.0)
     starts_empty: bool = False
+    locked_out: tuple[Instance, ...] = ()
     _wanted: dict[bool, HostChanges] = field(default_factory=dict, repr=False)
 
     @property

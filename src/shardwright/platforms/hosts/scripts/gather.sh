@@ -190,6 +190,7 @@ one_instance() { # name|config|data|started|pidfile
     [ ! -s "$manifest" ] || say manifest "$name"
   done
   if [ ! -f "$config" ] && read_theirs "$data/.shardwright-evicts-from"; then say evicts-from "$name" "${first:-none}"; fi
+  [ ! -r "$config" ] || say logins "$name" "$(grep -E '^(requirepass|user) ' "$config" | sha256sum)"
   # The directives of earlier files, and of this one: a deploy may replace it without a further look.
   named=
   [ ! -f "${config%.conf}.named" ] || named=$(tr '\n' ' ' <"${config%.conf}.named")

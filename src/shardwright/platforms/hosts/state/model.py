@@ -308,6 +308,7 @@ class HostState:
         started: by instance, the sha256 of the configuration that the running server started with.
         layout: instance, field and value for each field of `Blueprint.layout` that its server was last started with.
         eviction_limits: (instance without a configuration, the `eviction_limit` that `remove` has noted beside its data).
+        logins: (instance, the sha256 of the lines of its configuration file that say who may log in).
         config_lines: (instance, a line of its configuration file). Lines with secrets have only their directive.
         named: by instance, the directives that its earlier configurations contained.
         listeners: (port, process ID) of each process that occupies a port of the blueprint; the ID is None if we can't
@@ -402,6 +403,7 @@ class HostState:
     started: tuple[tuple[str, str], ...] = ()
     layout: tuple[tuple[str, str, str], ...] = ()
     eviction_limits: tuple[tuple[str, int], ...] = ()
+    logins: tuple[tuple[str, str], ...] = field(default=(), repr=False)
     config_lines: tuple[tuple[str, str], ...] = ()
     named: tuple[tuple[str, tuple[str, ...]], ...] = ()
     kernel: tuple[tuple[str, KernelState], ...] = ()

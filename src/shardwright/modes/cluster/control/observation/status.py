@@ -12,6 +12,7 @@ from shardwright.modes.cluster.verify.users import users
 from shardwright.modes.replication.primary_findings import primary_findings
 from shardwright.modes.replication.silence_remedies import lacking_rights
 from shardwright.modes.run_context import RunContext
+from shardwright.modes.security.control.members_behind import with_members_behind
 from shardwright.modes.security.control.password_rotation import refused
 from shardwright.modes.security.control.read_users import read_users, with_other_password
 from shardwright.modes.security.password_findings import standing_findings
@@ -32,7 +33,8 @@ def status(topology: Topology, context: RunContext) -> Report:
     ]
     if context.rotation is not None and context.security.closed:
         found += standing_findings(context.rotation.survey(state.nodes).standings)
-    return verify(fitted, state, found)
+    servers = {seat: node.view for seat, node in state.nodes.items()}
+    return with_members_behind(verify(fitted, state, found), servers, (), state.silences.values(), context.rotation)
 
 
 def look_logged_in(topology: Topology, context: RunContext) -> tuple[Topology, ClusterState]:

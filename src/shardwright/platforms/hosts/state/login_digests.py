@@ -1,0 +1,23 @@
+"""Compares the passwords and users in the files of a host with `cluster.yml`, although no secret leaves the host. Pure."""
+
+from __future__ import annotations
+
+from shardwright.platforms.hosts.blueprint.model import Blueprint, Instance
+from shardwright.platforms.hosts.state.model import HostState
+from shardwright.platforms.hosts.state.running_instances import sha256_of
+
+
+def wanted_digest(instance: Instance, blueprint: Blueprint) -> str:
+    """What `HostState.logins` has for an instance once its file is up to date."""
+    text = next(file.content for file in blueprint.files if file.path == instance.config)
+    return sha256_of("".join(f"{line}\n" for line in text.split("\n") if line.startswith(("requirepass ", "user "))))
+
+
+def has_other_access(blueprint: Blueprint, state: HostState) -> bool:
+    """Whether the files of an earlier deploy have other passwords, users or CAs than `cluster.yml`."""
+    digests = dict(state.logins)
+    for instance in blueprint.instances:
+        if instance.name in digests and digests[instance.name] != wanted_digest(instance, blueprint):
+            return True
+    trusted = state.trust[0]
+    return bool(trusted) and any(file.path == blueprint.ca and file.content != trusted for file in blueprint.files)
