@@ -46,7 +46,7 @@ READS = {
     "CONFIG": {"GET"},
     "MEMORY": {"USAGE"},
     "MODULE": {"LIST"},
-    "SENTINEL": {"CKQUORUM", "MASTER", "MYID", "REPLICAS", "SENTINELS"},
+    "SENTINEL": {"CKQUORUM", "MASTER", "MASTERS", "MYID", "REPLICAS", "SENTINELS"},
 }
 """The subcommands that change nothing."""
 KEYS = frozenset({"APPEND", "DEL", "GETDEL", "GETSET", "INCR", "MSET", "SET", "SETEX", "UNLINK"})

@@ -74,6 +74,11 @@ FAST_GOSSIP = TemporarySetting("cluster-ping-interval", "1", "promotion", Undo.A
 CLOSING_LINKS = TemporarySetting("cluster-link-sendbuf-limit", "1", "change of TLS", Undo.ANY_RUN, "0", sharded=True)
 STOPPING = TemporarySetting("acllog-max-len", "137", "stop", Undo.ANY_RUN, "128")
 """Only a mark, which ends with the process. It also says that a pause of writes is that of a stop, and safe to end."""
+STOP_FENCE = (
+    TemporarySetting(_MIN_REPLICAS, "137", "stop", Undo.ANY_RUN, "0", sharded=False),
+    TemporarySetting("min-replicas-max-lag", "137", "stop", Undo.ANY_RUN, "10", sharded=False, beside=STOPPING.pair),
+)
+"""Makes a primary refuse writes. A lag of 0 would turn the first row off."""
 
 NODE_TIMEOUT = TemporarySetting("cluster-node-timeout", "", "first deploy", Undo.DEPLOY)
 NO_ELECTIONS = TemporarySetting("cluster-replica-no-failover", "yes", "first deploy", Undo.DEPLOY)
@@ -104,7 +109,7 @@ only in memory, so they end together.
 """
 
 TABLE = (
-    *(WRITES_WAIT, RARE_PINGS, PREFERRED_REPLICA, NO_LAST_SAVE, FAST_GOSSIP, CLOSING_LINKS, STOPPING),
+    *(WRITES_WAIT, RARE_PINGS, PREFERRED_REPLICA, NO_LAST_SAVE, FAST_GOSSIP, CLOSING_LINKS, *STOP_FENCE, STOPPING),
     *(NODE_TIMEOUT, NO_ELECTIONS, COPY_AT_ONCE, REPLICA_MIGRATION, DOWN_AFTER),
     *(LAST_SAVE, FENCE, FENCE_LAG, *WHILE_RESTORING),
 )

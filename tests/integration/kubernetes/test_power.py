@@ -83,6 +83,16 @@ def test_sentinels_keep_their_primary(pods):
         assert (ha.primary(), ha.watch("cache-server-0")["config-epoch"]) == ("cache-server-1", epoch)
 
 
+def test_replicas_get_the_last_writes_of_a_primary_whose_claim_is_terminating(pods):
+    pods.write(MODE, ("engine:", 'settings: {min-replicas-to-write: "0"}\nengine:'))
+    with SentinelPods(pods).resolving() as ha:
+        ha.deploy()
+        pods.kubectl("delete", "pvc", f"data-{ha.primary()}", "--wait=false")
+        with no_write_lost(ha.client):
+            does(pods, "stop", "--allow=stops-servers")
+            does(pods, "start")
+
+
 def test_an_interrupted_stop_starts_the_pods_again_and_status_names_a_killed_one(pods):
     does(pods, "deploy")
     before = roles(pods)

@@ -87,6 +87,16 @@ def test_other_verbs_undo_them_too(local, verb):
     assert_serves_as_before(local)
 
 
+@long
+@pytest.mark.parametrize("verb", ["start", "deploy"])
+def test_a_primary_that_a_killed_stop_has_left_refusing_writes_serves_again(local, verb):
+    primary = at(local.ports[0])
+    primary.config_set("acllog-max-len", 137, "min-replicas-to-write", 137, "min-replicas-max-lag", 137)
+    assert (done := local.shardwright(verb, ".")).code == 0, done
+    assert_serves_as_before(local)
+    assert primary.config_get("min-replicas-max-lag") == {"min-replicas-max-lag": "60"}
+
+
 @pytest.mark.parametrize(
     ("number", "effect", "nth", "by_pyinfra"),
     [

@@ -20,10 +20,18 @@ from shardwright.model.plan import Lead, Phase, Plan, Promote, SetAside, Step
 from shardwright.model.process import seat_name
 from shardwright.model.progress import PhaseProgress
 from shardwright.model.seat import Seat
-from shardwright.modes.replication.control.last_writes import await_loaded, end_pause_of_stop
+from shardwright.model.wire import Silence
+from shardwright.model.wording import listed
+from shardwright.modes.replication.control.last_writes import TIMEOUT, await_loaded, end_pause_of_stop, read_copies
 from shardwright.modes.replication.recovery import Recovery
 from shardwright.modes.replication.recovery_phases import Promotion
+from shardwright.modes.run_context import RunContext
 from shardwright.modes.settings.control.undo_leftovers import undo_leftovers
+from shardwright.server.temporary_settings import STOP_FENCE
+from shardwright.waiting import Wait
+
+REJOIN_LIMIT = 120.0
+"""Seconds for the Sentinels to replace a primary that has lost its volume. The proof reports what is left."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -112,12 +120,30 @@ class _Starting(Job[StartStep]):
     def finish(self) -> None:
         session = self.session
         with session.context() as context:
+            spec = session.environment.spec
+            if self._surveyed and spec.kubernetes is not None and spec.sentinel is not None:
+                self._rejoin_new_volumes(context)
             session.mode.await_ready(context)
             undo_leftovers(session.environment.servers, context, sharded=session.environment.spec.mode.sharded)
             if self._surveyed:  # replicas may have taken over, so that one host has most primaries
                 session.mode.spread_primaries(context)
             findings = (*session.findings(), *unfinished_findings(session, context.transport))
             prove(session, session.mode.verify(context, extra_findings=findings), surveyed=bool(self._surveyed))
+
+    def _rejoin_new_volumes(self, context: RunContext) -> None:
+        """A pod whose claim ended with the stop knows no primary. It can join once the Sentinels agree on one."""
+
+        def unlinked() -> str:
+            copies, silences = read_copies(self.session.environment.servers.nodes, context.transport)
+            questions = dict.fromkeys(self.session.mode.client_seats, (("SENTINEL", "MASTERS"),))
+            answers = context.transport.ask(questions, timeout=TIMEOUT)
+            idle = [seat for seat, answer in answers.items() if isinstance(answer, Silence) or not answer[0]]
+            self.session.mode.rejoin(context)
+            empty = [seat for seat, copy in copies.items() if not copy.linked and not copy.keys]
+            return listed([*silences, *empty, *idle])
+
+        wait = Wait(context.clock, REJOIN_LIMIT, pause=1.0, progress=context.progress, phase="replicas")
+        wait.still_missing(unlinked, "not joined yet: {}".format)
 
     @property
     def _surveyed(self) -> Sequence[Recovery]:
@@ -136,6 +162,8 @@ class _Starting(Job[StartStep]):
         """Let the servers that run take writes, and wait until they have loaded their data."""
         with self.session.context() as context:
             end_pause_of_stop(self.session.environment.servers.nodes, context.transport)
+            if not self.session.environment.spec.mode.sharded:
+                undo_leftovers(self.session.environment.servers, context, sharded=False, only=STOP_FENCE)
             await_loaded(self.session.environment.servers.nodes, context)
 
 

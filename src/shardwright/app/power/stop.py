@@ -27,7 +27,13 @@ from shardwright.model.process import seat_name
 from shardwright.model.progress import PhaseProgress
 from shardwright.model.seat import Seat
 from shardwright.model.wording import count, listed
-from shardwright.modes.replication.control.last_writes import answering, mark_stopping, read_copies, writes_paused
+from shardwright.modes.replication.control.last_writes import (
+    answering,
+    mark_stopping,
+    read_copies,
+    refuse_writes,
+    writes_paused,
+)
 from shardwright.modes.replication.stop_hazards import CopyState, last_copy_hazards, stop_hazards
 from shardwright.modes.run_context import RunContext
 from shardwright.modes.settings.server_configuration import STOP_SECONDS
@@ -38,6 +44,7 @@ _MARK = "mark the stop"
 _ENDING = "finish an earlier stop"
 _SENTINELS = "stop Sentinels and sidecars"
 _PAUSE = "pause writes"
+_REFUSE = "refuse writes"
 _REPLICAS = "stop replicas"
 _PRIMARIES = "stop primaries"
 
@@ -63,6 +70,16 @@ class PauseWrites:
 
 
 @dataclass(frozen=True, slots=True)
+class RefuseWrites:
+    """Like `PauseWrites`, but clients get an error."""
+
+    node: Seat
+
+    def __str__(self) -> str:
+        return f"refuse writes on {self.node}, which loses its volume, and wait until its replicas have them all"
+
+
+@dataclass(frozen=True, slots=True)
 class Stop(PlatformStep):
     """Stop a process until somebody starts it. A `dormant` one does not run, but the platform would start it."""
 
@@ -74,7 +91,7 @@ class Stop(PlatformStep):
         return f"keep {name} from starting by itself" if self.dormant else f"stop {name}"
 
 
-StopStep = MarkStopping | PauseWrites | Stop
+StopStep = MarkStopping | PauseWrites | RefuseWrites | Stop
 
 
 def stop(session: Session) -> None:
@@ -145,6 +162,9 @@ class _Stopping(Job[StopStep]):
         if phase.name == _PAUSE:
             self.pauses.enter_context(writes_paused([step.node for step in phase.steps], self.context))
             return
+        if phase.name == _REFUSE:
+            refuse_writes([step.node for step in phase.steps], self.context)
+            return
         seats = [step.node for step in phase.steps if isinstance(step, Stop) and not step.dormant]
         try:
             self.power.stop(seats, progress, last=phase.name == _PRIMARIES)
@@ -188,17 +208,20 @@ class _Stopping(Job[StopStep]):
         spec = self.session.environment.spec
         copies, silences = read_copies(self._servers, self.context.transport)
         hazards = [*stop_hazards(copies, silences, sharded=spec.mode.sharded, aof=spec.persistence.aof)]
+        losses = losses_of(self.session) if self._servers else {}
         if self._servers:
             text = f"{spec.name} serves no client until you start it again: {listed(sorted(self._servers))}"
             hazards.insert(0, Hazard(HazardKind.STOPS_SERVERS, spec.name, text))
-            hazards += last_copy_hazards(self._servers, copies, losses_of(self.session))
-        return Plan(tuple(self._server_phases(copies)), tuple(hazards))
+            hazards += last_copy_hazards(self._servers, copies, losses)
+        return Plan(tuple(self._server_phases(copies, losses)), tuple(hazards))
 
-    def _server_phases(self, copies: Mapping[Seat, CopyState]) -> Iterator[Phase[StopStep]]:
+    def _server_phases(self, copies: Mapping[Seat, CopyState], losses: Mapping[Seat, str]) -> Iterator[Phase[StopStep]]:
         followed = [seat for seat, copy in copies.items() if copy.is_primary and copy.acknowledged]
         # Sentinels that still run would take a paused primary for a dead one.
         if followed and not self.power.sentinels_stay:
             yield Phase(_PAUSE, tuple(map(PauseWrites, followed)))
+        elif losing := [seat for seat in followed if seat in losses]:
+            yield Phase(_REFUSE, tuple(map(RefuseWrites, losing)))
         replicas = [seat for seat, copy in copies.items() if not copy.is_primary]
         yield from _stopping(_REPLICAS, replicas)
         primaries = [Stop(seat) for seat in self._servers if seat not in replicas]

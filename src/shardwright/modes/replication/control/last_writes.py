@@ -20,8 +20,8 @@ from shardwright.modes.replication.control.server_work import ServerWork
 from shardwright.modes.replication.stop_hazards import SETTINGS, CopyState, copy_state
 from shardwright.ports import RequireLock, Transport
 from shardwright.server.commands import RELEASE_WRITES, hold_writes
-from shardwright.server.replies import Unreadable, parse_fields, parse_settings, printable, text_of
-from shardwright.server.temporary_settings import STOPPING
+from shardwright.server.replies import Unreadable, number, parse_fields, parse_settings, printable, text_of
+from shardwright.server.temporary_settings import STOP_FENCE, STOPPING
 from shardwright.waiting import STALL_LIMIT, Wait
 
 TIMEOUT = 10.0
@@ -91,6 +91,32 @@ def writes_paused(primaries: Collection[Seat], context: PauseContext) -> Iterato
     except BaseException:
         _release_writes(primaries, transport)
         raise
+
+
+def refuse_writes(primaries: Collection[Seat], context: PauseContext) -> None:
+    """Like `writes_paused`, beside running Sentinels. Clients get NOREPLICAS until the server ends, or a run undoes it."""
+    transport = context.transport
+    commands = (*(row.command() for row in STOP_FENCE), ("INFO", "replication"))
+    last_writes = {}
+    context.require_lock()
+    for seat, answer in transport.ask(dict.fromkeys(primaries, commands), timeout=TIMEOUT).items():
+        if why := refusal_of(answer):
+            hint = "fix what the server reports; then run the same command again"
+            raise ApplyError("step-refused", f"{seat} still accepts writes: {why}", hint=hint)
+        assert not isinstance(answer, Silence)
+        last_writes[seat] = number(parse_fields(text_of(answer[-1])), "master_repl_offset")
+
+    def lag() -> str:
+        copies, silences = read_copies(primaries, transport)
+        for seat, silence in silences.items():
+            return f"{seat}: {silence.detail}"
+        for seat, copy in copies.items():
+            # The primary's own offset keeps growing, by the messages of the Sentinels.
+            if min(copy.acknowledged, default=-1) < last_writes[seat]:
+                return f"a replica lacks the last writes of {seat}"
+        return ""
+
+    _wait("refuse writes", CATCH_UP_LIMIT, lag, context)
 
 
 def _pause(primaries: Collection[Seat], transport: Transport) -> Mapping[Seat, Answer]:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Collection
 from typing import Protocol
 
 from shardwright.model.plan import Configure, Phase
@@ -13,7 +14,14 @@ from shardwright.modes.replication.held_servers import COPY_DELAY
 from shardwright.modes.settings.leftovers import leftovers
 from shardwright.ports import Transport
 from shardwright.server.replies import number, parse_fields, parse_settings, text_of
-from shardwright.server.temporary_settings import STOPPING, WRITES_WAIT, configure_commands, undone_by_any_run
+from shardwright.server.temporary_settings import (
+    STOPPING,
+    TABLE,
+    WRITES_WAIT,
+    TemporarySetting,
+    configure_commands,
+    undone_by_any_run,
+)
 
 TIMEOUT = 5.0
 """Time limit in seconds for one answer."""
@@ -31,7 +39,9 @@ class RepairContext(Protocol):
         """Checks the lock, and records the steps."""
 
 
-def undo_steps(servers: Servers, transport: Transport, *, sharded: bool) -> list[Configure]:
+def undo_steps(
+    servers: Servers, transport: Transport, *, sharded: bool, only: Collection[TemporarySetting] = TABLE
+) -> list[Configure]:
     """The steps that undo the leftovers of the servers that answer. Changes nothing."""
     rows = undone_by_any_run(sharded=sharded)
     names = {COPY_DELAY, *(row.name for row in rows), *(row.beside[0] for row in rows if row.beside)}
@@ -46,16 +56,23 @@ def undo_steps(servers: Servers, transport: Transport, *, sharded: bool) -> list
         # The usual value would make this primary refuse writes. Only a deploy can ask for that consent.
         if info.get("role") == "master" and number(info, "connected_slaves") < needed_replicas:
             del usual_values[WRITES_WAIT]
-        steps += [Configure(seat, row.name, usual) for row, usual in usual_values.items()]
+        steps += [Configure(seat, row.name, usual) for row, usual in usual_values.items() if row in only]
     return steps
 
 
-def undo_leftovers(servers: Servers, context: RepairContext, *, sharded: bool, ends_stop: bool = True) -> None:
+def undo_leftovers(
+    servers: Servers,
+    context: RepairContext,
+    *,
+    sharded: bool,
+    ends_stop: bool = True,
+    only: Collection[TemporarySetting] = TABLE,
+) -> None:
     """Take the `undo_steps`, as a repair. The proof reports a server that has refused one.
 
     Without `ends_stop`, the mark of a killed stop stays: by it, `status` names the command that starts the rest.
     """
-    steps = undo_steps(servers, context.transport, sharded=sharded)
+    steps = undo_steps(servers, context.transport, sharded=sharded, only=only)
     steps = [step for step in steps if ends_stop or step.setting != STOPPING.name]
     requests: dict[Seat, list[Command]] = {}
     for step in steps:
