@@ -16,7 +16,7 @@ imagePullSecrets: [] # names of Secrets
 #   security: {password: {secret: cache-login/password}}
 cluster: {}
 
-# Hazards that the reconciler may take: deletes-volumes, or HAZARD@TOKEN as its status asks for it.
+# Hazards that the reconciler may take: deletes-volumes, skips-down-members, or HAZARD@TOKEN as its status asks for it.
 allow: []
 # true: no reconciler runs. The servers run on.
 paused: false

@@ -97,7 +97,10 @@ def strict_schema():
         imagePullPolicy={"enum": ["Always", "IfNotPresent", "Never"]},
         imagePullSecrets={"type": "array", "items": TEXT},
         cluster=cluster,
-        allow={"type": "array", "items": {**TEXT, "pattern": "^(deletes-volumes|[a-z-]+@[0-9a-f]+)$"}},
+        allow={
+            "type": "array",
+            "items": {**TEXT, "pattern": "^(deletes-volumes|skips-down-members|[a-z-]+@[0-9a-f]+)$"},
+        },
         paused=SWITCH,
         interval={"type": "integer", "minimum": 1},
         keepOldPassword={"type": "integer", "minimum": 0, "maximum": 31_536_000},

@@ -13,6 +13,7 @@ from dataclasses import replace
 
 from shardwright.app.session import Session
 from shardwright.errors import ServersSilent, ShardwrightError
+from shardwright.model.consent import asks_for
 from shardwright.model.hazard_kind import HazardKind
 from shardwright.model.option_words import ENVIRONMENT
 from shardwright.model.process import SERVER, beside
@@ -72,7 +73,7 @@ def offering_to_skip(session: Session) -> Iterator[None]:
 
 def offer_to_skip(session: Session, error: ShardwrightError) -> ShardwrightError:
     """The error; if members that are down have caused it, with the consent in its hint, or why that did not help."""
-    is_outage = any(part.code in _OF_OUTAGES for part in error.parts)
+    is_outage = any(part.code in _OF_OUTAGES for part in error.parts) or asks_for(error, HazardKind.FENCES_NODE)
     if not is_outage or session.down or session.request.from_backup is not None:
         return error
     down = _down(session)
@@ -143,6 +144,8 @@ def _down(session: Session) -> frozenset[Seat]:
         silent = _silences(session, _members(session))
         return _processes(session, {seat for seat in silent if seat in session.unreachable}).union(silent)
     places = {*session.site.down_members()}
+    if session.environment.spec.kubernetes is not None:  # the containers of a pod fail one by one
+        return frozenset(places)
     return _processes(session, places)
 
 

@@ -105,8 +105,8 @@ def _as_data(text: str) -> str:
 
 # --- the reconciler: nobody starts its deploys, or gives them options -----------------------------------------------------
 
-STANDING = HazardKind.DELETES_VOLUMES
-"""The only consent that needs no token. It describes a StorageClass, and not an event."""
+STANDING = (HazardKind.DELETES_VOLUMES, HazardKind.SKIPS_DOWN_MEMBERS)
+"""The consents that need no token. They describe a StorageClass, or a state that lasts for many deploys."""
 CHART_MOUNT = "/etc/shardwright"
 """Where the chart's pod has cluster.yml."""
 _MOUNTED = rf"(?:{ENVIRONMENT}|[./]*{CHART_MOUNT})(?:/cluster\.yml)?(?![\w/])"
@@ -194,7 +194,7 @@ def _unattended(text: str, token: str, consent: Callable[[list[str]], str]) -> s
 
     def asked(found: re.Match[str]) -> str:
         names = found["names"].split(",")
-        return consent([name if name == STANDING else f"{name}@{token}" for name in names])
+        return consent([name if name in STANDING else f"{name}@{token}" for name in names])
 
     def deploy(found: re.Match[str]) -> str:
         following = found.string[found.end() :]

@@ -142,7 +142,10 @@ def test_an_evicted_member_gives_up_its_local_volume_only_with_consent(pods):
     evicted = min(roles, key=roles.get)
     pods.kubectl("label", "pod", evicted, f"drained={pods.space}")
     with confirming(pods) as writes, drained(pods, node, f"--pod-selector=drained={pods.space}"):
-        assert "kubernetes.retireAfter is not set" in deploy(pods, code=5)
+        said = deploy(pods, code=5)
+        assert "kubernetes.retireAfter is not set" in said
+        assert "skips-down-members" in said
+        assert f"down and behind: {evicted}" in deploy(pods, "--allow=skips-down-members")
         assert volumes(pods) == before
         pods.write(RETIRING)
         deploy(pods)

@@ -14,6 +14,7 @@ from itertools import count, pairwise
 
 import redis
 from redis.exceptions import RedisClusterException
+from tests.kit.lab.common import run
 from tests.kit.pods.deployment import Pods
 from tests.kit.pods.helm import Release
 from tests.kit.pods.reconciling import is_healed, members
@@ -76,6 +77,24 @@ def dead(pods: Pods, node: str) -> Iterator[None]:
         pods.lab.start(node)
         if TAINT in pods.kubectl("get", "node", node, "--output=jsonpath={.spec.taints}"):
             pods.kubectl("taint", "node", node, f"{TAINT}-")
+
+
+@contextmanager
+def cut_off(pods: Pods, node: str) -> Iterator[None]:
+    """Take a node off the network, while its pods keep running. The lab's only DNS server leaves it first."""
+    lab, target = pods.lab, pods.lab.node(node)
+    pods.kubectl("cordon", node)
+    lab.kubectl("--namespace=kube-system", "delete", "pods", f"--field-selector=spec.nodeName={node}")
+    lab.kubectl("--namespace=kube-system", "rollout", "status", "deployment/coredns", "--timeout=180s", timeout=200)
+    pods.kubectl("uncordon", node)
+    network = target.network
+    network.route_services(next(other.number for other in lab.nodes if other.name != node))
+    run("ip", "link", "set", network.port(target.number), "nomaster")
+    try:
+        yield
+    finally:
+        run("ip", "link", "set", network.port(target.number), "master", network.bridge)
+        lab.wait_ready(target, "")
 
 
 def volumes(pods):

@@ -174,6 +174,23 @@ def test_a_deploy_right_after_a_failover_waits_until_the_old_primary_counts_as_f
     assert world.heal(seen(), new_claim_after=12) == (GIVEN_UP, "")
 
 
+@pytest.mark.parametrize(
+    ("first", "link_age", "deleted"), [(FENCED, 100, GIVEN_UP), (FENCED, 160, RELEASED), (OVERDUE, 160, [])]
+)
+def test_a_skipped_member_is_still_replaced_and_in_doubt_keeps_its_volume(there, monkeypatch, first, link_age, deleted):
+    monkeypatch.setattr(healing, "link_age", lambda *_: link_age)
+    world = World(there, first)
+    world.platform.skipped = lambda: {LOST}
+    assert world.heal(shard()) == (deleted, "")
+
+
+def test_no_surplus_pod_is_deleted_while_a_member_is_skipped(there):
+    world = World(there, SILENT)
+    world.platform.skipped = lambda: {LOST}
+    world.platform.delete_emptied_pods(SimpleNamespace(findings=()))
+    assert [asked for asked in there.asked if not asked.startswith("GET")] == []
+
+
 def test_the_consent_gives_up_the_writes_of_a_survivor_that_was_behind(there, monkeypatch):
     monkeypatch.setattr(healing, "link_age", lambda *_: 160)
     assert World(there, SILENT, allowed=("fences-node", "discards-writes")).heal(shard()) == (GIVEN_UP, "")

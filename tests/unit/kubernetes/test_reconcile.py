@@ -129,6 +129,17 @@ def test_no_other_consent_may_stand(word, code):
     assert refused.value.code == code
 
 
+def test_the_consent_to_skip_members_may_stand():
+    assert read_bound_consents(["skips-down-members"], "abc").allowed == ("skips-down-members",)
+
+
+def test_a_skipped_pod_starts_a_deploy_only_when_it_is_back():
+    schedule = Schedule(300)
+    schedule.proved(0, "v1", pods(0, running=False, ready=False, role="").pods)
+    assert first_deploy(schedule, lambda t: pods(0, running=t % 2 == 0, ready=False, role="")) == (300, Reason.TIMER)
+    assert first_deploy(schedule, lambda _: pods(100, role=""), start=100) == (108, Reason.PODS)
+
+
 def test_a_hint_names_the_consents_with_their_token():
     hint = for_reconciler("abc")("if that is what you want: --data allow=deletes-volumes,evicts-keys")
     assert hint.startswith("if that is what you want: add deletes-volumes and evicts-keys@abc to allow")

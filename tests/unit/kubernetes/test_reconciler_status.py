@@ -89,8 +89,8 @@ class Bench:
         numbers = (int(metrics[f"shardwright_reconcile_{name}"]) for name in ("proved", "members_down"))
         return self.data["phase"], self.vitals.answer("/readyz")[0], *numbers
 
-    def deploy(self, *findings, changes=()):
-        report = SimpleNamespace(findings=findings, shards=[], sentinels=None, slots_served=16384)
+    def deploy(self, *findings, changes=(), missing=()):
+        report = SimpleNamespace(findings=findings, shards=[], sentinels=None, slots_served=16384, missing=missing)
         ending = ending_of(Deployed(report, changes, frozenset(), frozenset()), "v1")
         self.reporter.ended(self.status(), "v1", ending, Consents())
 
@@ -116,6 +116,26 @@ def bench():
 
 
 PROVED = ("Proved", 200, 1, 0)
+
+
+def test_a_deploy_that_skips_a_member_ends_the_wait_of_helm_but_is_no_proof(bench):
+    for _ in range(3):
+        bench.deploy(missing=("a-1",))
+        assert bench.watch(60, CRASHED) == 0
+    assert bench.says() == ("Degraded", 200, 0, 1)
+    assert bench.data["message"].startswith("down and behind: a-1;")
+    assert "proved" not in bench.data
+    assert bench.reasons == ["Degraded"]
+    bench.watch(60, ())
+    assert bench.says() == ("Degraded", 200, 0, 0), "it is back, but still behind"
+    bench.deploy()
+    assert bench.says() == PROVED
+
+
+def test_another_outage_beside_a_skipped_member_asks_for_a_deploy(bench):
+    bench.deploy(missing=("a-1",))
+    assert bench.watch(60, faults_of([*ROLES], PODS, {}, "pods")) == 1
+    assert bench.says() == ("Degraded", 503, 0, 2)
 
 
 @pytest.mark.parametrize(

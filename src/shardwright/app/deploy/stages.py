@@ -7,7 +7,7 @@ A preview goes through the same list of stages. It runs those that only check, s
 from __future__ import annotations
 
 from collections.abc import Callable, Collection, Iterator, Sequence
-from contextlib import contextmanager, suppress
+from contextlib import AbstractContextManager, contextmanager, nullcontext, suppress
 from dataclasses import dataclass, replace
 from functools import cache, cached_property, partial
 
@@ -116,14 +116,23 @@ class Deploy:
     def install_and_prove(self) -> None:
         """The stages that need the lock."""
         self.install()
-        self.converge()
+        with self._offering_to_skip_pods():
+            self.converge()
         self.restore_spread()
         self.finish()
 
     def install(self) -> None:
         """The stages that end with running servers."""
-        for stage in self._installing_stages():
-            stage.run()
+        inspection, *others = self._installing_stages()
+        inspection.run()
+        with self._offering_to_skip_pods():
+            for stage in others:
+                stage.run()
+
+    def _offering_to_skip_pods(self) -> AbstractContextManager[None]:
+        """A host that is down fails the inspection. A pod passes it, because the deploy may repair that pod."""
+        in_pods = self.session.environment.spec.kubernetes is not None
+        return offering_to_skip(self.session) if in_pods else nullcontext()
 
     def apply(self) -> None:
         """The stages for servers that run. They change no files or packages."""

@@ -55,6 +55,7 @@ class Volumes:
     """The volumes of the servers, for one look or one change.
 
     `late` are the servers whose volumes this run has waited for in vain. `changing` are the StatefulSets that it changes.
+    `skipped` are the pods that it goes on without.
     """
 
     platform: KubernetesPlatform
@@ -63,6 +64,7 @@ class Volumes:
     _templates: dict[str, Mapping[str, Any]] = field(default_factory=dict)
     late: set[str] = field(default_factory=set)
     changing: Collection[str] = ()
+    skipped: Collection[str] = ()
 
     def read(self, stopped: Collection[Seat]) -> dict[Seat, Disk]:
         """See `Site.disks`."""
@@ -176,7 +178,7 @@ class Volumes:
         wait.still_missing(left, "{} has not ended yet".format)
 
     def _without_looking(self, names: Collection[str]) -> Iterator[tuple[str, Disk]]:
-        """The disks of members on lost or drained nodes, and of those without a volume."""
+        """The disks of members on lost or drained nodes, of those without a volume, and of skipped ones."""
         platform = self.platform
         claims = read_claims(platform.api, platform.spec)
         members = lost_members(platform.api, platform.spec, self._pods, claims, platform.allowed)
@@ -186,6 +188,9 @@ class Volumes:
                 yield name, Disk(unknown=f"its node {member.node.name} {member.node.state}", fenced=member.fenced)
             elif not self._has_no_claims and not claims.get(f"data-{name}", {}).get("spec", {}).get("volumeName"):
                 yield name, self._without_volume(name, names, claims)
+            elif name in self.skipped and not (name in self._pods and self._pods[name].reason == "CrashLoopBackOff"):
+                # A look would cost each run a time-out. Only the files of a server that crashes may need a repair.
+                yield name, Disk(unknown="its pod is down")
 
     def _without_volume(self, name: str, names: Collection[str], claims: Mapping[str, Object]) -> Disk:
         spec, kube = self.platform.spec, pods_of(self.platform.spec)

@@ -176,7 +176,10 @@ class Replacement(Job[HealingStep]):
             verdict = self._judge(member) if member.stranded else Verdict()
             if verdict.doubt and HazardKind.DISCARDS_WRITES not in self.platform.allowed:
                 text = f"the volume of {member.name} may have writes that {verdict.keeper} lacks: {verdict.doubt}"
-                doubts.append(Hazard(HazardKind.DISCARDS_WRITES, member.name, text))
+                if member.name in self.platform.skipped():
+                    self._keep(member, "VolumeOnLostNode", text)
+                else:
+                    doubts.append(Hazard(HazardKind.DISCARDS_WRITES, member.name, text))
             elif verdict.keeper:
                 steps.append(GiveUpVolume(member, verdict.keeper))
                 continue
@@ -196,7 +199,8 @@ class Replacement(Job[HealingStep]):
             if why := verdict.obstacle or no_vote or verdict.doubt:
                 obstacles[member.node.name] = f"{member.name} stays, because {why}"
         staying = [member for member, _ in overdue if member.node.name in obstacles]
-        self.refusal = missing_fence(staying, obstacles) or self.refusal
+        needed = [member for member in staying if member.name not in self.platform.skipped()]
+        self.refusal = missing_fence(needed, obstacles) or self.refusal
         return [GiveUpVolume(one, verdict.keeper) for one, verdict in overdue if one.node.name not in obstacles]
 
     def _for_drained(self) -> list[HealingStep]:

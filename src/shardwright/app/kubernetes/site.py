@@ -10,11 +10,13 @@ from functools import partial
 from typing import TYPE_CHECKING, Any
 
 from shardwright.adapters.clock import RealClock
+from shardwright.app.down_members import skip_down_members
 from shardwright.app.environment import Environment
 from shardwright.app.front_end import FrontEnd
 from shardwright.app.job import Job
 from shardwright.app.kubernetes.nodes import ready_nodes, unready_nodes, with_engine_image
 from shardwright.app.kubernetes.outside import Outside, refuse_unnamed_hosts
+from shardwright.app.kubernetes.skipped_pods import SkippedPods, restart_text
 from shardwright.app.request import Request
 from shardwright.app.session import NewSession, Session
 from shardwright.app.verbs import verb_of
@@ -111,9 +113,16 @@ def open_pods(
             progress=progress,
         )
         session = new_session(replace(environment, places=platform.places), platform)
+        platform.skipped = lambda: {seat.name for seat in session.down}
+        platform.skip_again = partial(_skip_again, session)
         yield PodSite(session, platform, image, nodes, outside)
     finally:
         api.close()
+
+
+def _skip_again(session: Session) -> None:
+    session.down = frozenset()
+    skip_down_members(session)
 
 
 @dataclass
@@ -169,7 +178,13 @@ class PodSite:
             except ShardwrightError:  # the refusal explains it
                 nodes, objects = [], PlaceForecast(self.platform.api.namespace)
             return (*nodes, replace(objects, refusals=(refusal,)))
-        return self.platform.forecast(self._rollout)
+        *nodes, objects = self.platform.forecast(self._rollout)
+        assert self._rollout is not None
+        skipped = SkippedPods(self.session, self.platform)
+        returned = skipped.returned(self._rollout.pods.values())
+        for pod in returned:
+            self.session.stopping |= {*skipped.processes_of(Seat(pod.name, pod.node))}
+        return (*nodes, replace(objects, changes=(*map(restart_text, returned), *objects.changes)))
 
     def rewriting(self) -> tuple[Seat, ...]:
         """See `Site.rewriting`. Servers that `cluster.yml` no longer declares still hold data, so they count.
@@ -177,7 +192,9 @@ class PodSite:
         Those on lost nodes do not. They can't confirm a new password, and the pods that replace them read the new files.
         """
         lost = {member.name for member in self._rollout.lost} if self._rollout is not None else set()
-        running = tuple(seat for seat in self.platform.rewriting() if seat.name not in lost)
+        running = tuple(
+            seat for seat in self.platform.rewriting() if seat.name not in lost and seat not in self.session.down
+        )
         if running:
             servers = self.session.environment.servers
             seats = tuple(dict.fromkeys((*servers.nodes, *servers.spares, *running)))
@@ -185,7 +202,12 @@ class PodSite:
         return running
 
     def catch_up(self) -> None:
-        """Does nothing: a pod that starts reads the current Secrets."""
+        """See `Site.catch_up`."""
+        assert self._rollout is not None
+        skipped = SkippedPods(self.session, self.platform)
+        if returned := skipped.returned(self._rollout.pods.values()):
+            skipped.restart(returned)
+            self.inspect()
 
     def switches_together(self) -> bool:
         """See `Site.switches_together`. Ports can't change, and each pod has its own list of modules."""
@@ -215,11 +237,15 @@ class PodSite:
 
     def _new_seats(self, rollout: Rollout) -> list[Seat]:
         used = {*rollout.pods, *pods_with_data(self.platform.spec.name, rollout.claims)}
-        return [seat for seat in declared_seats(self.platform.spec) if seat.name not in used]
+        return [
+            seat
+            for seat in declared_seats(self.platform.spec)
+            if seat.name not in used and seat not in self.session.down
+        ]
 
     def down_members(self) -> Mapping[Seat, str]:
         """See `Site.down_members`."""
-        return {}
+        return SkippedPods(self.session, self.platform).down()
 
     def needs_survey(self) -> bool:
         """See `Site.needs_survey`. It asks only if no inspection is current, or to find the servers' addresses."""
@@ -252,7 +278,9 @@ class PodSite:
 
         changes = self._rollout.changes if self._rollout is not None else ()
         changing = [one.manifest.name for one in changes if one.manifest.kind == "StatefulSet" and one.fields]
-        disks = Volumes(self.platform, self.session, late=self._late, changing=changing).read(stopped)
+        disks = Volumes(
+            self.platform, self.session, late=self._late, changing=changing, skipped=self.platform.skipped()
+        ).read(stopped)
         self._has_data.clear()
         self._has_data |= {seat.name: disk.position is not None for seat, disk in disks.items() if not disk.unknown}
         return disks

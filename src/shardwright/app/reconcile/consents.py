@@ -37,7 +37,7 @@ def read_bound_consents(words: Iterable[str], token: str) -> Consents:
     """
     given = [part.strip().partition("@")[::2] for word in words for part in word.split(",") if part.strip()]
     read_consents(name or "@" for name, _ in given)
-    if unbound := [name for name, its in given if not its and name != STANDING]:
+    if unbound := [name for name, its in given if not its and name not in STANDING]:
         hint = "remove it; if a deploy needs it, the status names the token"
         raise SpecError([Problem("consent-unbound", "", name, f"{name}@TOKEN", hint) for name in unbound], file="allow")
     standing = tuple(name for name, its in given if not its)

@@ -23,6 +23,7 @@ class Ending:
     """How a deploy has ended.
 
     `uses_consents`: whether the consents that it had end with it. `warnings`: None if it made no report.
+    `skipped`: the members that it went on without, if all others have passed their checks.
     """
 
     phase: ReconcilePhase
@@ -34,6 +35,12 @@ class Ending:
     fields: dict[str, str] = field(default_factory=dict)
     pods: frozenset[Member] = frozenset()
     warnings: tuple[Finding, ...] | None = None
+    skipped: tuple[str, ...] = ()
+
+    @property
+    def succeeded(self) -> bool:
+        """Whether all living members are as the spec says."""
+        return self.phase is ReconcilePhase.PROVED or bool(self.skipped)
 
     def worded(self, wording: Wording) -> Ending:
         """The same ending, with its texts in the words of the user's front end."""
@@ -59,9 +66,19 @@ def ending_of(deployed: Deployed, version: str) -> Ending:
         message = "1 server, no failover"
     else:
         message = f"a primary, {count(servers - 1, 'replica')}, {count(report.sentinels, 'Sentinel')}"
-    fields = {"proved": version, "volumes": " ".join(sorted(deployed.volumes))}
-    return Ending(
+    fields = {"volumes": " ".join(sorted(deployed.volumes))}
+    ending = Ending(
         ReconcilePhase.PROVED, message, changes=deployed.changes, fields=fields, pods=deployed.pods, warnings=warnings
+    )
+    if not report.missing:
+        return replace(ending, fields={**fields, "proved": version})
+    return replace(
+        ending,
+        phase=ReconcilePhase.DEGRADED,
+        message=f"down and behind: {listed(report.missing)}; changed and checked only the others: {message}",
+        code="members-down",
+        hint="bring them back, and the reconciler catches them up. Until then, no slots move and no member is forgotten",
+        skipped=report.missing,
     )
 
 

@@ -16,7 +16,7 @@ from shardwright.platforms.kubernetes.control.records.reconciler_status import R
 
 STUCK_AFTER = 1_800.0
 """Seconds without a sign of life after which a thread counts as stuck. No single wait of a deploy is that long."""
-RESULTS = ("proved", "blocked", "failed", "postponed")
+RESULTS = ("proved", "degraded", "blocked", "failed", "postponed")
 
 
 @dataclass(slots=True)
@@ -28,6 +28,7 @@ class Vitals:
         beats: when each thread last gave a sign of life.
         phase: as in the status.
         ready: whether the last deploy has proved the current spec, and no member has stayed down since.
+        skipped: the members that this deploy went on without. They do not count for `ready`.
         down: how many members have stayed down.
         deploys: how many deploys ended with each of `RESULTS`.
         changes: how many changes they made.
@@ -39,6 +40,7 @@ class Vitals:
     beats: dict[str, float] = field(default_factory=dict)
     phase: ReconcilePhase = ReconcilePhase.RUNNING
     ready: bool = False
+    skipped: tuple[str, ...] = ()
     down: int = 0
     deploys: Counter[str] = field(default_factory=Counter)
     changes: int = 0
@@ -65,8 +67,9 @@ class Vitals:
     def _metrics(self) -> Iterator[str]:
         phases = {f'{{phase="{phase}"}}': int(phase is self.phase) for phase in ReconcilePhase}
         results = {f'{{result="{result}"}}': self.deploys[result] for result in RESULTS}
+        proved = self.ready and not self.skipped
         metrics: dict[str, tuple[str, dict[str, float] | dict[str, int]]] = {
-            "proved": ("Whether the current spec is proved, and no member has stayed down.", {"": int(self.ready)}),
+            "proved": ("Whether the current spec is proved, and no member has stayed down.", {"": int(proved)}),
             "members_down": ("Members that have stayed down.", {"": self.down}),
             "phase": ("1 for the phase in the status.", phases),
             "deploys_total": ("Deploys since the reconciler started.", results),

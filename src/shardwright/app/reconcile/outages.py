@@ -5,7 +5,7 @@ Each member has its own time, which only its recovery resets. So a pod that keep
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import replace
 
 from shardwright.app.reconcile.schedule import COPYING
@@ -29,6 +29,10 @@ class Outages:
         """Note the faults of this moment. Returns those of the members that have stayed down."""
         self._since = {fault.subject: self._since.get(fault.subject, now) for fault in faults}
         return tuple(fault for fault in faults if fault.code == GONE or now - self._since[fault.subject] >= GRACE)
+
+    def keep_only(self, names: Collection[str]) -> None:
+        """Note that all other members are up."""
+        self._since = {name: since for name, since in self._since.items() if name in names}
 
 
 def faults_of(

@@ -230,7 +230,7 @@ class Reconciler:
         try:
             consents = self._consents(version)
             ending = ending_of(self._attempt(version, consents, None if at_once else before), version)
-            if ending.phase is ReconcilePhase.PROVED:
+            if ending.succeeded:
                 ending.fields["passwords"] = self.inputs.passwords.advance()
         except Postponed:
             return self._postpone("the pods are still changing")
@@ -246,7 +246,7 @@ class Reconciler:
         self._observer.reconnect()
         self._lapsed.clear()
         inputs = version, self.inputs.secrets_as_loaded()
-        if ending.phase is ReconcilePhase.PROVED:
+        if ending.succeeded:
             self._schedule.proved(self.clock.now(), inputs, ending.pods)
             self._schedule.looked(began)
         else:

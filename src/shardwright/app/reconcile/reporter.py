@@ -77,17 +77,23 @@ class Reporter:
             if self._activity is None:
                 return False
             down = self._outages.lasting(self._vitals.now(), faults)
-            lapsed = bool(down) and (self._vitals.ready or self._activity.phase is ReconcilePhase.PROVED)
+            has_new_outage = any(fault.subject not in self._vitals.skipped for fault in down)
+            shows_success = self._activity.phase in (ReconcilePhase.PROVED, ReconcilePhase.DEGRADED)
+            lapsed = has_new_outage and (self._vitals.ready or shows_success)
             if lapsed:
                 self._vitals.ready = False
-            if down and self._activity.phase is ReconcilePhase.PROVED:
+            if has_new_outage and shows_success:
                 self._activity = _Words(ReconcilePhase.RUNNING, "a deploy starts when the pods are quiet")
             if down != self._down:
                 self._down, self._was_proved = down, status.proved == version
                 self._compose(self._activity)
             with suppress(ShardwrightError):  # the loop logs it; the next call writes again
                 self._write()
-            if self._vitals.phase is ReconcilePhase.DEGRADED and self._is_news(ReconcilePhase.DEGRADED):
+            if (
+                has_new_outage
+                and self._vitals.phase is ReconcilePhase.DEGRADED
+                and self._is_news(ReconcilePhase.DEGRADED)
+            ):
                 self.event(status, ReconcilePhase.DEGRADED, "; ".join(_lines(down)), warning=True)
             return lapsed
 
@@ -136,14 +142,17 @@ class Reporter:
         self._vitals.changes += len(ending.changes)
         self._vitals.proved_at = time.time() if proved else self._vitals.proved_at
         with self._lock:
-            if proved:  # the proof is newer than what the observer has seen
-                self._outages, self._down = Outages(), ()
+            if ending.succeeded:  # its checks are newer than what the observer has seen
+                self._outages.keep_only(ending.skipped)
+                self._down = tuple(fault for fault in self._down if fault.subject in ending.skipped)
+                self._vitals.skipped = ending.skipped
             self._show(ending.phase, message, hint=hint, code=ending.code, **fields)
-            self._vitals.ready = proved
-            is_news = self._is_news(ending.phase, ending.code, token)
+            # Helm waits for this. It would otherwise roll back a change that has worked, such as a retired password.
+            self._vitals.ready = ending.succeeded
+            is_news = self._is_news(ending.phase, ending.code, token, *ending.skipped)
         self._vitals.deploys[ending.phase.lower()] += 1
         changed = self._tell_changes(before, ending.changes)
-        if is_news or (proved and changed):
+        if is_news or (ending.succeeded and changed):
             self.event(before, ending.phase, f"{message}{'; ' if hint else ''}{hint}", warning=not proved)
         if ending.warnings is not None:
             self._tell_warnings(before, ending.warnings)
@@ -188,7 +197,7 @@ class Reporter:
 
     def _compose(self, words: _Words) -> None:
         """Join what the loop does with who is down: for the endpoints, the log and the next write."""
-        if self._down and self._was_proved and words.phase is ReconcilePhase.RUNNING:
+        if self._down and (self._was_proved or self._vitals.skipped) and words.phase is ReconcilePhase.RUNNING:
             words = self._degraded(words.message)
         self._vitals.phase, self._vitals.down = words.phase, len(self._down)
         down = "" if words.phase is ReconcilePhase.STOPPED else "\n".join(_lines(self._down))

@@ -55,11 +55,7 @@ class Members:
 
     def followed_by(self, pods: frozenset[Member], now: float) -> Members:
         """The next state of the pods. A server that starts and crashes before it answers does not end their quiet."""
-
-        def without_starts(members: frozenset[Member]) -> set[Member]:
-            return {pod if pod.ready or pod.role else replace(pod, running=False) for pod in members}
-
-        return Members(pods, self.since if without_starts(pods) == without_starts(self.pods) else now)
+        return Members(pods, self.since if _without_starts(pods) == _without_starts(self.pods) else now)
 
     @property
     def quiet_needed(self) -> float:
@@ -71,6 +67,10 @@ class Members:
         # A linked replica is Ready at the next probe, unless it needs a deploy: its Sentinel may be new.
         settled = all(pod.ready or (pod.running and pod.role == REPLICA) for pod in self.pods)
         return QUIET_WHEN_READY if settled else QUIET_OTHERWISE
+
+
+def _without_starts(members: frozenset[Member]) -> set[Member]:
+    return {pod if pod.ready or pod.role else replace(pod, running=False) for pod in members}
 
 
 class Reason(StrEnum):
@@ -124,7 +124,8 @@ class Schedule:
         # A pod that keeps crashing changes all the time, and must not end the backoff.
         promising = not self.failures or members.quiet_needed < QUIET_OTHERWISE
         seen_since = self.pods is None or now - self.ended >= CATCHING_UP
-        if members.pods != self.pods and promising and seen_since:
+        has_changed = self.pods is None or _without_starts(members.pods) != _without_starts(self.pods)
+        if has_changed and promising and seen_since:
             return Reason.PODS
         if self.has_room and not self.failures:
             return Reason.ROOM

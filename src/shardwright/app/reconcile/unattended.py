@@ -122,8 +122,15 @@ class _UnattendedDeploy(Deploy):
 def _proved_pods(api: Api, spec: ClusterSpec, report: Report) -> frozenset[Member]:
     roles = {row.node: REPLICA for shard in report.shards for row in shard.replicas}
     roles |= {shard.primary.node: PRIMARY for shard in report.shards if shard.primary is not None}
-    pods = (pod for pod in read_pods(api, spec.name).values() if pod.name in roles)
-    return frozenset(Member(pod.name, pod.shard, pod.uid, True, True, roles[pod.name]) for pod in pods)
+    members = set()
+    for pod in read_pods(api, spec.name).values():
+        if pod.name in report.missing:
+            members.add(Member(pod.name, pod.shard, pod.uid, running=False, ready=False))
+        elif pod.name in roles:
+            members.add(Member(pod.name, pod.shard, pod.uid, True, True, roles[pod.name]))
+        elif report.missing:  # a new server, which gets its slots when all members are back
+            members.add(Member(pod.name, pod.shard, pod.uid, True, False, PRIMARY))
+    return frozenset(members)
 
 
 def _give_way(api: Api, quiet_pods: Collection[str], session: Session) -> None:
@@ -139,7 +146,7 @@ def _give_way(api: Api, quiet_pods: Collection[str], session: Session) -> None:
 class Repairs:
     """The repairs of one deploy. They need its lock, and no consent.
 
-    A deploy itself goes on only when all pods run. Unattended, a pod may stay down for days.
+    Without a consent, a deploy goes on only when all pods run. Unattended, a pod may stay down for days.
     """
 
     session: Session

@@ -19,7 +19,8 @@ from shardwright.report.output import echo
     "--allow",
     multiple=True,
     metavar="HAZARD@TOKEN",
-    help="Allow this hazard for one deploy; the status names the token. deletes-volumes needs none. May be repeated.",
+    help="Allow this hazard for one deploy; the status names the token. "
+    "deletes-volumes and skips-down-members need none. May be repeated.",
 )
 @click.option(
     "--interval",

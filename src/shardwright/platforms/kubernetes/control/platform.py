@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
+from contextlib import suppress
 from dataclasses import dataclass, field, replace
 from functools import cached_property, partial
 from typing import Any
@@ -25,6 +26,13 @@ from shardwright.platforms.guard_header import NEWER, NewerGuard
 from shardwright.platforms.kubernetes.control.client.api import Api, Object
 from shardwright.platforms.kubernetes.control.client.port_forward import PodStreams
 from shardwright.platforms.kubernetes.control.client.rights import require_rights
+from shardwright.platforms.kubernetes.control.failures.down_pods import (
+    behind_findings,
+    mark_restarting,
+    mark_skipped,
+    pods_behind,
+    remove_old_marks,
+)
 from shardwright.platforms.kubernetes.control.failures.lost_nodes import LostMember, fence, lost_members, missing_fence
 from shardwright.platforms.kubernetes.control.failures.pod_problems import failing_pods, node_drift, pod_drift
 from shardwright.platforms.kubernetes.control.network import client_service
@@ -124,6 +132,8 @@ from shardwright.server.start_lines import start_lines
 from shardwright.spec.model import Access, ClusterSpec
 from shardwright.spec.text.yaml_lines import read_yaml
 
+RETRY_LIMIT = 60.0
+"""Seconds for the new pod of a skipped member to run. After that, it is skipped again."""
 _CONFIGURATION = ("ConfigMap", "Secret")
 """The objects that servers read at their start."""
 _OF_PODS = ("StatefulSet", "Service")
@@ -177,6 +187,10 @@ class KubernetesPlatform:
         unattended: whether this is a run of the reconciler.
         lends_lock: whether the reconciler may deploy while this run has the lock.
         while_waiting: is called over and over while a deploy waits for its pods.
+        skipped: gives the pods that the run goes on without.
+        skip_again: decides again which pods those are.
+        down_ids: the ID of each pod when the run first found it down, by name.
+        not_skipped: why the consent does not cover a pod that is down, by name.
     """
 
     spec: ClusterSpec
@@ -196,6 +210,10 @@ class KubernetesPlatform:
     unattended: bool = False
     lends_lock: bool = False
     while_waiting: Callable[[], object] = tuple
+    skipped: Callable[[], Collection[str]] = tuple
+    skip_again: Callable[[], object] = tuple
+    down_ids: dict[str, str] = field(default_factory=dict)
+    not_skipped: dict[str, str] = field(default_factory=dict)
     _written: list[ObjectChange | str] = field(default_factory=list)
     _brought: tuple[Manifest, ...] = ()
     _unwritten: Sequence[ObjectChange] = ()
@@ -259,7 +277,7 @@ class KubernetesPlatform:
             stale,
             self._withdraw,
             self._coming,
-            self._give_all_settings,
+            self._before_restart,
         )
 
     @property
@@ -327,8 +345,8 @@ class KubernetesPlatform:
         wanted = self._manifests(wanted_members(self.spec))
         if self._appendonly or pods_of(self.spec).expose:
             self._write(m for m in wanted if m.kind == "ConfigMap")
-        # A surplus pod is still a member, so it may have data.
-        if any(finding.code == "spare-in-cluster" for finding in report.findings):
+        # A surplus pod is still a member, so it may have data. While members are down, no run empties one.
+        if self.skipped() or any(finding.code == "spare-in-cluster" for finding in report.findings):
             return
         self._write(m for m in wanted if m.kind == "StatefulSet" and m not in self._brought)
         self._written += label_unused(self.api, read_claims(self.api, self.spec), self._pod_names, add=True)
@@ -394,10 +412,10 @@ class KubernetesPlatform:
 
     def supervisor_after(self, rollout: Rollout, new: Collection[str]) -> Supervisor | None:
         """One that counts on these changes. None if there are none, or if other pods than the `new` ones are to start."""
-        pods = rollout.pods.values()
-        expected = {*self._pod_names, *rollout.surplus} - {*new}
+        pods = [rollout.pods[name] for name in self._living(rollout.pods)]
+        expected = {*self._living((*self._pod_names, *rollout.surplus))} - {*new}
         all_run = rollout.pods.keys() >= expected and all(pod.ready and not pod.leaving for pod in pods)
-        if not rollout.changes or not pods or not all_run or rollout.lost:
+        if not rollout.changes or not pods or not all_run or self._living(one.name for one in rollout.lost):
             return None
         coming = coming_restarts(self.api, self.spec, self.needs, rollout.changes, pods)
         return replace(self, _coming=coming).supervisor
@@ -434,15 +452,23 @@ class KubernetesPlatform:
     def client_findings(self, report: Report, *, wait: bool) -> Iterable[Finding]:
         """See `Platform.client_findings`. Checks that the pods are Ready, their memory and claims, and the Service."""
         wait = wait and report.healthy
-        pods = self._readiness.wait(self._pod_names, readiness.LIMIT if wait else 0, prompt=self.locks)
+        names = self._living(self._pod_names)
+        if self.skipped():  # the pods of a new shard get no slots yet, so they are not Ready
+            waiting = {row.node for row in report.spares}
+            names = [name for name in names if name not in waiting]
+        pods = self._readiness.wait(names, readiness.LIMIT if wait else 0, prompt=self.locks)
         down = {finding.subject for finding in report.findings if finding.code == "pod-down"}
-        members = [pods[name] for name in self._pod_names if name in pods and name not in down]
+        members = [pods[name] for name in names if name in pods and name not in down]
         findings = [*self._readiness.findings([pod for pod in members if not is_ready(pod)])]
         findings += memory_findings(self.spec, [pods[name] for name in self._pod_names if name in pods])
         findings += request_findings(members)
+        answering = [pod for pod in members if pod.name not in report.missing]
+        findings += behind_findings(pods_behind(self.api, self.spec.name, answering), self.api.namespace)
         findings += pod_fork_findings(report, pods)
         findings += terminating_findings(read_claims(self.api, self.spec), replicas=self.spec.replicas)
         if ready := [pod.name for pod in members if is_ready(pod)]:
+            if self.locks and self.restarts:
+                remove_old_marks(self.api, self.spec.name, filter(is_ready, members))
             service = ClientService(self.api, self.clock, self.spec.name, self._ping)
             findings += service.findings(ready, client_service.LIMIT if wait else client_service.GLANCE)
         return findings
@@ -462,7 +488,12 @@ class KubernetesPlatform:
 
     def _failing(self) -> Iterable[Finding]:
         """The pods that do not run. A deploy has waited for all of them."""
-        return () if self.creates_pods else failing_pods(self.api, self.wait, self.spec.name, self._pod_names)
+        names = self._living(self._pod_names)
+        return () if self.creates_pods else failing_pods(self.api, self.wait, self.spec.name, names)
+
+    def _living(self, names: Iterable[str]) -> list[str]:
+        skipped = self.skipped()
+        return [name for name in names if name not in skipped]
 
     @property
     def _pod_names(self) -> list[str]:
@@ -591,7 +622,8 @@ class KubernetesPlatform:
         with collected(refusals):
             self._refuse_low_memory(pods, made, changes)
         lost = lost_members(self.api, self.spec, pods, claims, self.allowed)
-        if refusal := missing_fence([member for member in lost if member.may_run and not member.overdue]):
+        unfenced = [member for member in lost if member.may_run and not member.overdue]
+        if refusal := missing_fence([member for member in unfenced if member.name not in self.skipped()]):
             raise refusal
         fenced = [member.pod for member in lost if member.pod is not None]
         placed = [pod for pod in pods.values() if pod.node and not pod.leaving]
@@ -685,7 +717,8 @@ class KubernetesPlatform:
         if pending is not None and pending.taken is not None:
             self._advance(replace(pending, taken=None if names is None else pending.taken.union(names)))
 
-    def _give_all_settings(self, pods: Collection[str]) -> None:
+    def _before_restart(self, pods: Collection[str]) -> None:
+        mark_restarting(self.api, pods)
         if self._pending is not None:
             self._advance(replace(self._pending, restarting=self._pending.restarting.union(pods)))
 
@@ -723,15 +756,64 @@ class KubernetesPlatform:
                 self._written.append(f"restart Pod {name}: {NEEDS_SENTINEL}")
             self.wait.until_running([*growing], but=growing)
         has_members = bool(rollout.claims) or any(pod.empty_dir for pod in rollout.pods.values())
-        self.wait.until_running(rollout.names, checked=has_members, meanwhile=self.while_waiting)
+        self._await_living(rollout.names, checked=has_members)
         if not rollout.claims and not all(map(has_new_volume, read_claims(self.api, self.spec).values())):
-            self.wait.until_running(rollout.names, checked=True)
+            self.wait.until_running(self._living(rollout.names), checked=True)
         try:
             if rollout.surplus:
-                self.wait.until_running(rollout.surplus, checked=True, check_limit=watch_pods.LIMIT)
+                self.wait.until_running(self._living(rollout.surplus), checked=True, check_limit=watch_pods.LIMIT)
         except ApplyError as error:  # other members may have their data; if not, see `unreached_data`
             if error.code != "pods-not-running":
                 raise
+
+    def _await_living(self, names: Sequence[str], *, checked: bool) -> None:
+        has_tried = self._try_skipped(names)
+        awaited = self._living(names)
+        try:
+            self.wait.until_running(awaited, checked=checked, meanwhile=self.while_waiting)
+        except ApplyError as error:
+            # A pod in a crash loop may have run at the first look.
+            self.skip_again()
+            if self.not_skipped:
+                raise error.amended(hint=f"{error.hint}. {min(self.not_skipped.values())}") from None
+            if {*self._living(names)} >= {*awaited}:
+                raise
+            if not has_tried:
+                self._try_skipped(names)
+            self.wait.until_running(self._living(names), checked=checked, meanwhile=self.while_waiting)
+        if skipped := self.skipped():
+            mark_skipped(self.api, [pod for pod in read_pods(self.api, self.spec.name).values() if pod.name in skipped])
+
+    def _try_skipped(self, names: Sequence[str]) -> bool:
+        """Give each new pod a try: the consent must not keep a deploy from a repair. Returns whether there was one."""
+        if renewed := self._renew_skipped():
+            with suppress(ApplyError):  # the next wait reports those that are not skipped again
+                self.wait.until_running([*self._living(names), *renewed], checked=True, limit=RETRY_LIMIT)
+            self.skip_again()
+        return bool(renewed)
+
+    def _renew_skipped(self) -> list[str]:
+        """The skipped members that get a new pod in this run. The wait replaces those of an old template."""
+        if not (skipped := self.skipped()):
+            return []
+        pods, revisions = read_pods(self.api, self.spec.name), read_revisions(self.api, self.spec.name)
+        stale = stale_containers(self.api, self.spec, self.needs, (), pods.values())
+        renewed = []
+        for name, first_id in self.down_ids.items():
+            if name not in skipped:
+                continue
+            pod = pods.get(name)
+            if first_id != (pod.uid if pod is not None else ""):
+                renewed.append(name)
+            elif pod is None or pod.leaving or pod.answers:
+                continue
+            elif revisions.get(pod.shard, pod.revision) != pod.revision:
+                renewed.append(name)
+            elif pod.address and name in stale:  # its Sentinel runs, and has to read a new certificate
+                self.api.delete("Pod", name, pod.uid)
+                self._written.append(f"restart Pod {name}: {stale[name]}")
+                renewed.append(name)
+        return renewed
 
     def _replace_outgrown(self, earlier: Iterable[PodState]) -> None:
         """Delete the outdated pods that were down for lack of memory. One may run just now, until it has loaded its data."""
@@ -825,6 +907,8 @@ class KubernetesPlatform:
                 self._refresh_files()
 
     def _refresh_files(self) -> Collection[str]:
-        found = refresh_files(self.api, self.clock, self.spec.name, PodStreams(self.api).output, self.progress)
+        found = refresh_files(
+            self.api, self.clock, self.spec.name, PodStreams(self.api).output, self.progress, self.skipped()
+        )
         self._refreshed |= found
         return found

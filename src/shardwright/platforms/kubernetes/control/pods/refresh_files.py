@@ -11,7 +11,7 @@ from __future__ import annotations
 
 import hashlib
 from base64 import b64decode
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from typing import NamedTuple
 from uuid import uuid4
 
@@ -41,8 +41,16 @@ class _Files(NamedTuple):
     contents: Mapping[str, bytes]
 
 
-def refresh_files(api: Api, clock: Clock, cluster: str, output: Output, progress: Progress) -> dict[str, str]:
-    """Refresh the running pods that are older than their configuration.
+def refresh_files(
+    api: Api,
+    clock: Clock,
+    cluster: str,
+    output: Output,
+    progress: Progress,
+    skipped: Collection[str] = (),
+    doubted: Collection[str] = (),
+) -> dict[str, str]:
+    """Refresh the running pods that are older than their configuration or `doubted`, except the `skipped` ones.
 
     Returns their names, each with the reason why the pod could not be asked; empty if it has confirmed its files.
 
@@ -66,7 +74,9 @@ def refresh_files(api: Api, clock: Clock, cluster: str, output: Output, progress
         if late:  # the last round has annotated these pods
             api.run_parallel(confirm, late)
             wait.pause = min(2 * wait.pause, 5.0)
-        late = [files for files in _doubtful(api, cluster) if files.pod not in done]
+        late = [
+            files for files in _doubtful(api, cluster, doubted) if files.pod not in done and files.pod not in skipped
+        ]
         if not late:
             return done
         names = [files.pod for files in late]
@@ -95,7 +105,7 @@ def _has(files: _Files, output: Output) -> bool:
     return said.startswith(hashlib.sha256(b"".join(files.contents.values())).hexdigest().encode())
 
 
-def _doubtful(api: Api, cluster: str) -> Iterator[_Files]:
+def _doubtful(api: Api, cluster: str, doubted: Collection[str]) -> Iterator[_Files]:
     """The files of each pod that may have old ones. All times are from the clock of the API server."""
     pods, maps, secrets = api.run_parallel(
         lambda kind: read_objects(api, kind, cluster), ("Pod", "ConfigMap", "Secret")
@@ -105,7 +115,7 @@ def _doubtful(api: Api, cluster: str) -> Iterator[_Files]:
         versions = ",".join(one["metadata"]["resourceVersion"] for one, _ in mounted)
         if not state.running or state.leaving or pod["metadata"].get("annotations", {}).get(_ANNOTATION) == versions:
             continue
-        if any(data_written(one) > state.created for one, _ in mounted):
+        if state.name in doubted or any(data_written(one) > state.created for one, _ in mounted):
             yield _Files(state.name, versions, {path: data for _, files in mounted for path, data in files.items()})
 
 

@@ -117,6 +117,7 @@ class PodWait:
         but: Mapping[str, str] | None = None,
         checked: bool = False,
         check_limit: float = CHECK_LIMIT,
+        limit: float | None = None,
         verb: str = "deploy",
         meanwhile: Callable[[], object] = tuple,
     ) -> dict[str, PodState]:
@@ -127,6 +128,7 @@ class PodWait:
             but: old pods that are being replaced and don't count, as uid by name.
             checked: also wait until they have accepted their volumes. A pod that refuses its volume runs for a moment.
             check_limit: seconds after which a container has accepted its volume, even if its server does not answer.
+            limit: seconds to wait, in place of `LIMIT` and `ATTACH_LIMIT`.
             verb: what the hint of the error tells the user to run again.
             meanwhile: is called after each look that finds a pod missing.
 
@@ -134,7 +136,7 @@ class PodWait:
             ApplyError: ``pods-not-running``, with the reason for each pod.
         """
         ending: list[str] = []
-        wait = Wait(self._clock, LIMIT, progress=self._progress, phase="pods", work=lambda: self._work(ending))
+        wait = Wait(self._clock, limit or LIMIT, progress=self._progress, phase="pods", work=lambda: self._work(ending))
         old = but or {}
         since: dict[str, float] = {}
         refusals = _Refusals(self._api, self._clock)
@@ -150,7 +152,7 @@ class PodWait:
             ending[:] = [name for name in missing if name in pods and pods[name].leaving and pods[name].running]
             reasons = self._reasons(missing, pods, waited)
             if any(reason == "FailedAttachVolume" for reason, _ in reasons.values()):
-                wait.limit = ATTACH_LIMIT
+                wait.limit = limit or ATTACH_LIMIT
             stuck = [pods[n] for n in missing if n in pods and _is_stuck(pods[n], reasons[n][0])]
             reasons |= self._replace(stuck, names, all_failed=waited < GRACE / 2 and not but) if stuck else {}
             hopeless = {reason for reason, _ in reasons.values()} & HOPELESS.keys()

@@ -30,7 +30,8 @@ _LONGEST_EVENT = 1_000
 class ReconcilePhase(StrEnum):
     """`BLOCKED`: a person has to decide or correct something. `FAILED`: a deploy failed, and is tried again.
 
-    `DEGRADED`: a member of a proved cluster has stayed down, and no deploy has ended since.
+    `DEGRADED`: a member of a proved cluster has stayed down, and no deploy has ended since; or the last deploy
+    has skipped members that are down.
     """
 
     RUNNING = "Running"

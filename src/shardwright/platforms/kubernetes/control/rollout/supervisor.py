@@ -34,7 +34,7 @@ class PodSupervisor:
         stale: tells which of these pods must restart for a container other than the server, and why.
         withdraw: takes pods out of the Service for clients.
         coming: in a preview, the result of `coming_restarts`.
-        before_restart: gives these pods the new configuration.
+        before_restart: is called with the pods that are about to be deleted.
     """
 
     def __init__(
