@@ -102,7 +102,7 @@ def test_all_hosts_follow_the_first_server_that_switches_its_bus(lab: Lab, tmp_p
     assert "[option-refused]" in cluster.run("cluster", "--limit", hosts[0].name).err
     ending = ("tests.faults.ends.ending", "kill", "1", "tls-replication", "hosts")
     killed = subprocess.run(
-        [sys.executable, "-m", *ending, "shardwright", "deploy", "."],
+        [sys.executable, "-m", *ending, "pyinfra", *cluster.words("cluster")[1:]],
         cwd=cluster.directory,
         env={**cluster.environ(), "PYTHONPATH": str(ROOT)},
         start_new_session=True,
