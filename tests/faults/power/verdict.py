@@ -26,7 +26,7 @@ MAY_STAY_DOWN = {
     "Absent primary": lambda shard: shard.primary_is_absent,
 }
 """By their names in docs/recover/crash.md. Each needs a host that has not returned with its disk."""
-NEVER_AFTER_A_CUT = ("No majority", "No intact copy")
+NEVER_AFTER_A_CUT = ("No majority", "No intact copy", "Excluded primary")
 """The other states of that page. They excuse nothing here: two of three hosts return, and only the cut harms a disk."""
 
 
