@@ -321,7 +321,7 @@ def test_a_data_directory_that_was_emptied_is_refused_until_the_loss_is_accepted
     refused(ready, "data-dir-unmarked", str(data))
     again = ready.guard("adopt", "22000")
     assert again.returncode == REFUSED
-    assert "rm " in again.stderr
+    assert "starts-empty" in again.stderr
     assert list(data.iterdir()) == [], "a deploy must not mark the bare mount point"
     data.rmdir()
     away.rename(data)
