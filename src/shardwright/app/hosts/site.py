@@ -536,8 +536,12 @@ class HostSite(RunHosts):
             changed: whether the deploy has changed the servers.
             whole: whether all hosts took part in it. Otherwise certificates and firewall rules may still be in use.
         """
+        # The guard of a server that this run has started may have let a replica take over since the last look.
+        may_have_new_roles = self.session.environment.spec.mode.sharded and any(one.changes for one in self.included)
 
         def copies(host: HostInspection) -> Sequence[Change]:
+            if may_have_new_roles and not changed:
+                self.access.look(host)
             return nodes_conf_copies.copy_changes(*host.blueprint_and_state, identities, changed=changed)
 
         def deferred_files(host: HostInspection) -> Sequence[Change]:
