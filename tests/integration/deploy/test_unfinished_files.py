@@ -88,11 +88,13 @@ def all_connections(port):
         server.config_set("maxclients", CACHE["settings.maxclients"])
 
 
-def deploy_until(edited, fields, owner, method, *, after=False, line=DEPLOY):
-    """A deploy that ends at the first call of this method."""
+def deploy_until(edited, fields, owner, method, *, after=False, line=DEPLOY, when=lambda *_: True):
+    """A deploy that ends at the first call of this method whose arguments fit `when`."""
     original = getattr(owner, method)
 
     def end(*arguments):
+        if not when(*arguments):
+            return original(*arguments)
         if after:
             original(*arguments)
         raise ApplyError("step-refused", "the test ends the run here")
@@ -179,7 +181,7 @@ def test_a_rejected_setting_reaches_no_file_and_the_revert_undoes_its_trial(edit
 def test_files_get_each_setting_once_a_server_runs_with_it(edited, base):
     edited.begin(base)
     changed = document(base, {"settings.hz": 20, "settings.tcp-backlog": 100})
-    deploy_until(edited, changed, HostSite, "save_settings", after=True)
+    deploy_until(edited, changed, HostSite, "save_settings", after=True, when=lambda _, names: "hz" in names)
     assert files_with(edited, "hz 20") == len(files(edited))
     assert files_with(edited, "tcp-backlog 100") == 0
     deploy_until(edited, changed, HostsSupervisor, "restart", after=True)
