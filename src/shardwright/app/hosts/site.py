@@ -537,10 +537,11 @@ class HostSite(RunHosts):
             whole: whether all hosts took part in it. Otherwise certificates and firewall rules may still be in use.
         """
         # The guard of a server that this run has started may have let a replica take over since the last look.
-        may_have_new_roles = self.session.environment.spec.mode.sharded and any(one.changes for one in self.included)
+        may_have_new_roles = any(one.changes for one in self.included)
 
         def copies(host: HostInspection) -> Sequence[Change]:
-            if may_have_new_roles and not changed:
+            has_node_lists = any(server.endpoint.bus_port for server in host.blueprint_and_state[0].servers)
+            if has_node_lists and may_have_new_roles and not changed:
                 self.access.look(host)
             return nodes_conf_copies.copy_changes(*host.blueprint_and_state, identities, changed=changed)
 
