@@ -39,7 +39,7 @@ from shardwright.backups.control.restore_proof import (
 from shardwright.backups.control.set_reader import SetReader
 from shardwright.backups.control.snapshot_keys import Batch, read_batches
 from shardwright.backups.control.snapshot_server import SEAT, available_memory
-from shardwright.backups.control.throw_away_cluster import ADDRESS, free_ports, throw_away_servers
+from shardwright.backups.control.throw_away_cluster import ADDRESS, reserved_ports, throw_away_servers
 from shardwright.backups.restore_hazards import drill_hazards
 from shardwright.model.backup import BackupSet, RestoredKeys, ShardSnapshot
 from shardwright.model.backup_place import Place
@@ -172,14 +172,12 @@ def _portions(snapshot: ShardSnapshot, batches: Iterator[Batch]) -> Iterator[tup
 @contextmanager
 def _throw_away_cluster(program: Path, environment: Environment) -> Iterator[Environment]:
     """Provide the environment of new servers on this machine."""
-    password, ports = secrets.token_hex(32), free_ports(SHARDS)
-    named = ", ".join(map(str, ports))
+    password = secrets.token_hex(32)
     engine = engine_of_program(program)
     product = engine[0] if engine is not None else "valkey"  # if it does not run, its start says why
-    text = SPEC.format(name=environment.spec.name, engine=product, shards=len(ports), address=ADDRESS, ports=named)
-    spec = replace(loads(text, env={"PASSWORD": password})[0], modules=local_modules(environment.spec, program))
-    with (
-        ScratchDirectory() as directory,
-        throw_away_servers(program, ports, Secret(password), directory, RealClock(), spec.modules),
-    ):
-        yield replace(environment, spec=spec, warnings=())
+    with reserved_ports(SHARDS) as ports, ScratchDirectory() as directory:
+        named = ", ".join(map(str, ports))
+        text = SPEC.format(name=environment.spec.name, engine=product, shards=SHARDS, address=ADDRESS, ports=named)
+        spec = replace(loads(text, env={"PASSWORD": password})[0], modules=local_modules(environment.spec, program))
+        with throw_away_servers(program, ports, Secret(password), directory, RealClock(), spec.modules):
+            yield replace(environment, spec=spec, warnings=())

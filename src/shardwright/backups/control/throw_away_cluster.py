@@ -19,19 +19,29 @@ from shardwright.ports import Clock
 from shardwright.waiting import Wait
 
 ADDRESS = "127.0.0.1"
-FIRST, LAST = 20_000, 32_000
-"""Ports to choose from. The system uses higher ones for outgoing connections."""
+FIRST, LAST = 24_000, 26_000
+"""Ports to choose from: above those of usual cluster buses, and below those of Sentinels and of outgoing connections."""
 
 
-def free_ports(count: int) -> tuple[int, ...]:
-    """Return `count` consecutive free client ports. The next `count` ports are also free, for the cluster bus.
+@contextmanager
+def reserved_ports(count: int) -> Iterator[tuple[int, ...]]:
+    """Provide `count` consecutive free client ports. The next `count` ports are also free, for the cluster bus.
+
+    Until its servers listen, another drill would find the same ports free. So this one holds the port before them.
 
     Raises:
         ApplyError: ``local-engine-failed``: there are none.
     """
-    for first in range(FIRST, LAST, 2 * count):
-        if all(_is_free(port) for port in range(first, first + 2 * count)):
-            return tuple(range(first, first + count))
+    for held in range(FIRST, LAST, 2 * count + 1):
+        ports = range(held + 1, held + 1 + 2 * count)
+        with socket.socket() as reservation:
+            try:
+                reservation.bind((ADDRESS, held))
+            except OSError:
+                continue
+            if all(map(_is_free, ports)):
+                yield tuple(ports[:count])
+                return
     text = f"no {2 * count} free ports between {FIRST:,} and {LAST:,}"
     raise ApplyError("local-engine-failed", text, hint="see which programs use them: ss -ltnp")
 
@@ -50,7 +60,7 @@ def _is_free(port: int) -> bool:
 def throw_away_servers(
     program: Path, ports: tuple[int, ...], password: Secret, directory: Path, clock: Clock, modules: Sequence[Module]
 ) -> Iterator[None]:
-    """Run a server on each port of `free_ports` inside a ``with`` block.
+    """Run a server on each port of `reserved_ports` inside a ``with`` block.
 
     Args:
         program: the server's binary.
