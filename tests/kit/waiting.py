@@ -17,3 +17,15 @@ def wait_for(condition: Callable[[], object], what: str = "the condition", limit
         if time.monotonic() > end:
             raise AssertionError(f"not within {limit:g} s: {what}")
         time.sleep(PAUSE)
+
+
+def await_replication(primary, replicas: int) -> None:
+    """Wait until that many replicas have all that `primary` has now. WAIT covers only the writes of its connection."""
+    offset = primary.info("replication")["master_repl_offset"]
+
+    def have_confirmed() -> bool:
+        info = primary.info("replication")
+        links = [info.get(f"slave{number}", {}) for number in range(info["connected_slaves"])]
+        return sum(link.get("state") == "online" and link["offset"] >= offset for link in links) >= replicas
+
+    wait_for(have_confirmed, f"{replicas} replicas have confirmed the offset {offset}")

@@ -10,6 +10,7 @@ import pytest
 import redis
 from tests.kit.loopback.clusters import assert_proved, lab
 from tests.kit.loopback.slot_moves import ends, formed, leaving_tag, shifted, slots_by_port
+from tests.kit.waiting import await_replication
 
 from shardwright.model.slots import slot_of
 from shardwright.modes.cluster.control.converge import converge
@@ -112,8 +113,7 @@ def test_replicas_keep_each_key_in_its_database_when_slots_move_under_writes(tmp
         assert slot_of(str(leaving).encode()) in primaries[target] - before[target]
         for port in primaries:
             with redis.Redis(port=port, single_connection_client=True) as primary:
-                primary.function_flush()  # a write, which WAIT then waits for
-                assert primary.wait(1, 10_000) == 1
+                await_replication(primary, 1)
         held = {port: contents(port) for port in made.ports}
         assert {key: value for port in primaries for key, value in held[port].items()} == written
         for n, port in enumerate(made.ports):

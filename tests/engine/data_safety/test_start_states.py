@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 from tests.kit.loopback.clusters import Lab, assert_kept, assert_proved, fill, lab, nodes_of, without_zones
-from tests.kit.waiting import wait_for
+from tests.kit.waiting import await_replication, wait_for
 
 pytestmark = pytest.mark.engine
 
@@ -125,7 +125,7 @@ def test_a_primary_that_died_and_came_back_as_a_replica_is_no_drift(tmp_path: Pa
         made.converge()
         pairs = fill(made)
         for n in range(3):
-            made[n].execute_command("WAIT", 1, 2000)
+            await_replication(made[n], 1)
         made.servers[1].kill()
         wait_for(lambda: made[4].info("replication")["role"] == "master", "the replica leads")
         made.servers[1].start()
@@ -168,7 +168,7 @@ def test_a_primary_that_lost_everything_is_replaced_by_its_replica_and_taken_bac
         made.converge()
         pairs = fill(made)
         for n in range(3):
-            made[n].execute_command("WAIT", 1, 2000)
+            await_replication(made[n], 1)
         old = made[1].execute_command("CLUSTER MYID")
         server = made.servers[1]
         server.kill()

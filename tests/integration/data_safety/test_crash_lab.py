@@ -58,7 +58,8 @@ def test_the_replica_takes_over_with_all_confirmed_writes(shard: list[LabHost], 
     old, heir = sorted(shard, key=lambda host: told(host, "role"))
     keys = {f"{{b}}{n}": words for n in range(500)}
     with client(old.address, 6379).client() as primary:
-        assert (primary.mset(keys), primary.wait(1, 4000)) == (True, 1)
+        primary.mset(keys)
+        wait_for(lambda: primary.wait(1, 1000) == 1, "the replica has the keys")
     process = told(old, "run_id")
     # No start waits for this consent, so it must not count for the next one.
     assert "nothing to allow" in old.exec("/opt/shardwright/trial/shardwright-guard allow 6379 2>&1").stdout

@@ -24,7 +24,7 @@ from tests.kit.projects.certificates import openssl, served_certificate
 from tests.kit.projects.environments import CANARY, NEXT, ROOT, logs_in, watched_arguments
 from tests.kit.projects.local_sentinels import LIMIT, Deployment, is_proved
 from tests.kit.traffic.writer import writing
-from tests.kit.waiting import wait_for
+from tests.kit.waiting import await_replication, wait_for
 
 pytestmark = pytest.mark.engine
 
@@ -50,7 +50,7 @@ def test_an_application_finds_the_primary_and_a_second_run_changes_nothing(deplo
     assert deployed.primary() == first
     assert deployed.replicas() == {*others}
     deployed.client.master_for("cache").set("greeting", "hello")
-    assert deployed.at(first).wait(2, 5000) == 2
+    await_replication(deployed.at(first), 2)
     assert [deployed.at(port).get("greeting") for port in others] == ["hello"] * 2
     for port in deployed.ports:
         assert deployed.at(port + 20_000).execute_command("SENTINEL CKQUORUM cache").startswith("OK 3 usable Sentinels")
@@ -100,7 +100,7 @@ def test_a_primary_that_died_a_moment_ago_does_not_take_its_replicas_back_in_tim
         for number in range(1000):
             writes.set(f"k{number}", number)
         writes.execute()
-    assert deployed.at(old).wait(2, 5000) == 2
+    await_replication(deployed.at(old), 2)
     deployed.kill(old)
     data = deployed.base / f"data/{deployed.name}/{old}"
     shutil.rmtree(data / "appendonlydir")

@@ -11,6 +11,7 @@ from redis.sentinel import MasterNotFoundError, Sentinel
 from tests.kit.lab import LabHost
 from tests.kit.projects.ansible_runs import Played
 from tests.kit.projects.environments import CANARY, Result, client
+from tests.kit.waiting import await_replication
 
 SPEC = """\
 name: trial
@@ -49,7 +50,7 @@ class Deployment(Played):
         assert primary is not None
         with client(primary.address, 6379) as one:
             one.set("greeting", word)
-            assert one.wait(2, 5000) == 2
+            await_replication(one, 2)
 
     def primary(self) -> LabHost | None:
         """The host that the Sentinels name; None while they take its server for down."""

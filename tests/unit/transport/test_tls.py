@@ -142,8 +142,8 @@ def test_a_refusal_is_read_though_the_server_has_closed_the_connection(
     certificates, servers = contexts
 
     def speak(stream: socket.socket) -> None:
-        for _ in range(3):
-            time.sleep(0.1)  # by then it has refused our certificate
+        for _ in range(300):
+            time.sleep(0.1)  # until it has refused our certificate
             stream.sendall(b"PING\r\n")
 
     with listening(servers["accepts another CA"], b"") as (seat, _):
