@@ -33,10 +33,6 @@ OWNED: Mapping[str, str] = MappingProxyType(
         "slave-announce-port": "hosts[].ports",
         "availability-zone": "hosts[].zone",
         "dir": "paths.data",
-        "logfile": _NEVER,
-        "syslog-enabled": _NEVER,
-        "syslog-ident": _NEVER,
-        "syslog-facility": _NEVER,
         "pidfile": _DERIVED,
         "unixsocket": _NEVER,
         "unixsocketperm": _NEVER,
@@ -73,15 +69,15 @@ OWNED: Mapping[str, str] = MappingProxyType(
         "enable-module-command": _NEVER,
     }
 )
+PER_SERVER = frozenset({"logfile"})
+"""Allowed under `settings`, but each server has its own value. So only its file has it, and no topology."""
 _PREFIXES = ("tls-", "cluster-announce-", "rdma-")
 """Directives that start like this are not offered, unless they are in `OWNED`."""
-_LOG = "with systemd, servers log to the journal; in pods, to the container's log; otherwise to files in paths.log"
 _SOCKET = "servers listen only on TCP ports: shardwright has no field for a Unix socket"
 _FILE_NAME = "the data must have the usual file names; paths.data sets only their directory"
 _OWN_PORTS = "servers announce the ports that they listen on; on Kubernetes, see kubernetes.expose"
 _WHY_NEVER: Mapping[str, str] = MappingProxyType(
     {
-        **dict.fromkeys(("logfile", "syslog-enabled", "syslog-ident", "syslog-facility"), _LOG),
         **dict.fromkeys(("unixsocket", "unixsocketperm", "unixsocketgroup"), _SOCKET),
         **dict.fromkeys(("appendfilename", "appenddirname", "dbfilename"), _FILE_NAME),
         **dict.fromkeys(

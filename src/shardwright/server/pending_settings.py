@@ -15,6 +15,7 @@ from dataclasses import dataclass
 
 from shardwright.engines import Engine, Table, Version, VersionRange, check_setting, owner, tables_in
 from shardwright.engines.harmful_directives import Effect, effect_of
+from shardwright.engines.reserved_directives import PER_SERVER
 from shardwright.engines.settings import UNCHECKED
 from shardwright.engines.values import bytes_of
 from shardwright.model.seat import Seat
@@ -117,6 +118,8 @@ class FileChange:
 
     def _must_wait(self, name: str, old: Sequence[str], new: Sequence[str]) -> bool:
         if owner(name) is not None and name not in ("save", "appendfsync"):
+            return False
+        if name in PER_SERVER:  # the host has checked it, and it must fit the unit
             return False
         if name == "cluster-preferred-endpoint-type":  # it must fit the names that the file announces
             return False

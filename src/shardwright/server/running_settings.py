@@ -12,6 +12,7 @@ from functools import cache
 from typing import Protocol
 
 from shardwright.engines import Directive, Table, Version, engine_of, owner, same, table, tables
+from shardwright.engines.reserved_directives import PER_SERVER
 from shardwright.errors import SpecError
 
 SECRETS = frozenset(
@@ -76,7 +77,7 @@ def undeclared(view: ServerFacts, declared: Collection[str] = ()) -> Iterator[tu
     known = table_of(view)
     if known is None:
         return
-    wished = {known.canonical(name) for name in declared}
+    wished = {known.canonical(name) for name in declared} | PER_SERVER
     for directive in (with_default_of(view, one) for one in known.directives.values()):
         found = view.settings.get(directive.name)
         free = _told(directive) and owner(directive.name) is None and directive.name not in wished

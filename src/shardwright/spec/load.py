@@ -21,6 +21,7 @@ from shardwright.spec.checks import (
     kubernetes,
     modules,
     sentinel,
+    setting_paths,
     sidecars,
     standalone,
     storage,
@@ -141,6 +142,7 @@ def loads(
         engine_source.check(made)
         made.sections["repository"] = repository_of(made)
         storage.check(made)
+        setting_paths.check(made)
         kubernetes.check(made)
         tls.check(made)
         sentinel.check(made)

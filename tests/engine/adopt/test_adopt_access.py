@@ -155,7 +155,7 @@ def test_all_that_would_be_lost_is_named_and_can_be_dropped(made: Configured, tm
         assert made.adopt(primary, *options[2:]).exit_code == 4
         done = made.adopt(primary, *options)
     assert (done.exit_code, done.output.count("[adopt-dropped]")) == (0, len(names)), done.output
-    assert "no field for syslog-ident old" in done.output
+    assert 'syslog-ident: "old"' in (made.home / "cluster.yml").read_text()
 
 
 @releases("valkey-9.1")

@@ -66,7 +66,6 @@ def test_right_settings_have_no_problem(engine: Engine, name: str, value: str) -
         ("tls-cert-file", "/x", "setting-owned", "set tls.cert"),
         ("tls-protocols", "TLSv1.3", "setting-owned", "does not offer it"),
         ("unixsocket", "/run/x.sock", "setting-owned", "only on TCP"),
-        ("logfile", "/var/log/x.log", "setting-owned", "journal"),
         ("dbfilename", "x.rdb", "setting-owned", "usual file names"),
         ("cluster-announce-port", "1", "setting-owned", "the ports that they listen on"),
         ("include", "/x/*.conf", "setting-owned", "silently"),

@@ -82,6 +82,9 @@ def stage_changes(
     if Stage.SERVICES not in stages:
         # A later run would not see that this one has written units.
         reload_stage = Stage.FILES
+    elif Stage.FILES in stages and blueprint.named_paths:
+        # The run may end after the files. In its old sandbox, a server could not start with its new configuration.
+        reload_stage = Stage.FILES
     elif Stage.FILES not in stages and not any(state.unit(one.service).needs_reload for one in blueprint.instances):
         # The reload is only meant for units that this run does not write.
         reload_stage = None

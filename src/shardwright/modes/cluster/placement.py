@@ -93,7 +93,7 @@ def place(spec: ClusterSpec, seats: Sequence[Seat]) -> Topology:
 
 def _settings(spec: ClusterSpec) -> tuple[Settings, Settings]:
     """The settings that change temporarily while a cluster forms, and all others."""
-    given = {_ALIASES.get(name, name): value for name, value in spec.settings} | spec.module_settings
+    given = {_ALIASES.get(name, name): value for name, value in spec.common_settings} | spec.module_settings
     live = tuple((name, given.pop(name, default)) for name, default in LIVE_DEFAULTS.items())
     # Certificates of pods have the names of their Services, not the addresses. Outer addresses are hostnames, too.
     by_name = spec.kubernetes and (spec.tls or spec.kubernetes.expose)

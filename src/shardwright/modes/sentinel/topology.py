@@ -163,7 +163,7 @@ def place(spec: ClusterSpec, seats: Sequence[Seat]) -> Topology:
         raise SpecError(
             [Problem("not-enough-instances", "hosts", str(len(seats)), str(spec.nodes_wanted), "add ports")]
         )
-    given = {_ALIASES.get(name, name): value for name, value in spec.settings} | spec.module_settings
+    given = {_ALIASES.get(name, name): value for name, value in spec.common_settings} | spec.module_settings
     product = Product.VALKEY if spec.engine.product is Product.BUNDLED else spec.engine.product
     marked = {host.name for host in spec.hosts if host.sentinel and not host.leaving}
     defaults = {**OWN_DEFAULTS, **(FEW_REPLICAS if spec.replicas < 2 else {})}

@@ -75,7 +75,7 @@ def server_configuration(spec: ClusterSpec, servers: Servers, home: Home) -> str
         "protected": security.requires_login or is_loopback(home.address),
         "data": home.data,
         "pidfile": home.pidfile,
-        "log": home.log,
+        "log": spec.path_setting("logfile", home.ports["client"]) or home.log,
         "notify": home.notify,
         "password": password.reveal() if password is not None else "",
         "replication_user": replication.user if replication is not None and replication.user != DEFAULT else "",

@@ -7,6 +7,7 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
 
 from shardwright.engines import owner
+from shardwright.engines.reserved_directives import PER_SERVER
 from shardwright.model.drift import Drift, Fix, Truth
 from shardwright.model.option_words import ENVIRONMENT
 from shardwright.model.report import Finding, Severity
@@ -175,7 +176,7 @@ def _outdated(topology: Wanted, node: Seat, view: ObservedServer, start: StartSt
 
 def _owned(node: Seat, view: ObservedServer, file: ConfigFile) -> Iterator[Drift]:
     """Differences in settings that shardwright sets itself, such as ports and access."""
-    mine = {n: v for n, v in file.wanted.items() if owner(n) is not None and n in view.settings}
+    mine = {n: v for n, v in file.wanted.items() if (owner(n) is not None or n in PER_SERVER) and n in view.settings}
     wanted = {n: v for n, v in mine.items() if n not in SECRETS | _LOOSE and not n.startswith("append") and n != "save"}
     for name, value in differing_settings(wanted, view.settings, view.product, view.version).items():
         hint = "the next start sets it again"

@@ -12,6 +12,7 @@ from pathlib import PurePosixPath
 from typing import Any
 
 from shardwright.engines.acl_roles import Role
+from shardwright.engines.reserved_directives import PER_SERVER
 from shardwright.model.auth_state import DEFAULT, MEMBER_PREFIX
 from shardwright.model.login import Login
 from shardwright.model.secret import Secret
@@ -24,6 +25,12 @@ from shardwright.spec.model.policies import DEFAULT_IDS, NetworkRules, Patch, po
 from shardwright.spec.model.repository import Repository
 from shardwright.spec.model.sidecars import Sidecar
 from shardwright.spec.model.tls import AuthClients, Tls
+
+PORT = "{port}"
+"""In a path under `settings`, it stands for the port of each server."""
+STANDARD_OUTPUT = ("", "/dev/stdout", "/dev/stderr")
+"""Values of `logfile` that mean the usual log. A server could not open the last two: the journal is a socket."""
+NO_LOG = "/dev/null"
 
 
 class Product(StrEnum):
@@ -530,6 +537,16 @@ class ClusterSpec:
     def module_settings(self) -> dict[str, str]:
         """The settings of all modules, by name."""
         return {name: value for module in self.modules for name, value in module.settings}
+
+    @property
+    def common_settings(self) -> tuple[tuple[str, str], ...]:
+        """The settings that have the same value on all servers."""
+        return tuple((name, value) for name, value in self.settings if name not in PER_SERVER)
+
+    def path_setting(self, name: str, port: int) -> str:
+        """The path that the setting `name` gives the server on `port`; empty if there is none."""
+        path = self.setting(name, "")
+        return "" if path in STANDARD_OUTPUT else path.replace(PORT, str(port))
 
     def setting(self, name: str, default: str) -> str:
         """The value of the setting `name` in `cluster.yml`, else `default`."""

@@ -15,7 +15,7 @@ from shardwright.model.certificates import Certificates
 from shardwright.model.endpoint import Endpoint
 from shardwright.model.process import Home, Needs, Process, server_of
 from shardwright.model.seat import Seat
-from shardwright.platforms.hosts.blueprint import service_files
+from shardwright.platforms.hosts.blueprint import named_paths, service_files
 from shardwright.platforms.hosts.blueprint.model import (
     Blueprint,
     BundleSource,
@@ -90,6 +90,7 @@ def blueprint(
         mounts=tuple(_mount(mount, site) for mount in spec.mounts),
         directories=_directories(site, running),
         files=(
+            *named_paths.script_files(site),
             *service_files.scripts(site, running),
             *(_certificate_files(site, certificates) if certificates else ()),
             *(file for one in running for file in _files(site, one)),
@@ -106,6 +107,8 @@ def blueprint(
         modules=spec.modules,
         announce=site.host.announce,
         needs=needs,
+        named_paths=named_paths.named_paths(site),
+        paths_script=named_paths.script_path(site),
     )
     return replace(made, firewall=rules_of(spec, made))
 

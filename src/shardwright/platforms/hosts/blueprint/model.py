@@ -100,6 +100,20 @@ class File:
 
 
 @dataclass(frozen=True, slots=True)
+class NamedPath:
+    """A file that the server on `port` writes outside our directories. `setting` is ``logfile`` or ``unixsocket``."""
+
+    port: int
+    setting: str
+    path: str
+
+    @property
+    def directory(self) -> str:
+        """It may be another program's, too."""
+        return self.path.rpartition("/")[0]
+
+
+@dataclass(frozen=True, slots=True)
 class Mount:
     """A file system to mount: the first four fields of its line in fstab.
 
@@ -191,6 +205,7 @@ class Blueprint:
         firewall: who may reach the ports; None if `cluster.yml` leaves that to the user.
         announce: the address by which others know the host, if it is behind NAT. Instances have its own address.
         needs: what the servers need, also if this host has none.
+        paths_script: prepares `named_paths` before each start. It exists only if there are any.
     """
 
     cluster: str
@@ -213,6 +228,13 @@ class Blueprint:
     modules: tuple[Module, ...] = ()
     announce: str = ""
     needs: Needs = field(default_factory=Needs)
+    named_paths: tuple[NamedPath, ...] = ()
+    paths_script: str = ""
+
+    @property
+    def log_rotation(self) -> str:
+        """The path of our rules for the logs among `named_paths`."""
+        return f"/etc/logrotate.d/shardwright-{self.cluster}_logfile"
 
     @property
     def encrypted(self) -> bool:

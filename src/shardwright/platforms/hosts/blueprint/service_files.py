@@ -11,6 +11,7 @@ from pathlib import PurePosixPath
 from shardwright.engines import engine_of
 from shardwright.model.process import SERVER, Process
 from shardwright.platforms.hosts.blueprint.model import File, KernelSetting
+from shardwright.platforms.hosts.blueprint.named_paths import named_paths, script_path
 from shardwright.platforms.hosts.blueprint.template_values import HostValues, Running
 from shardwright.platforms.hosts.seats import endpoints_of
 from shardwright.rendering import render
@@ -104,7 +105,7 @@ def services(site: HostValues, running: Sequence[Running]) -> tuple[File, ...]:
     if site.manager is ServiceManager.OPENRC:
         found += [_openrc(site, one, sentinels) for one in running]
     if site.user:
-        values = {**_common(site), "pattern": f"{site.paths.log}/*.log"}
+        values = {**_common(site), "pattern": f"{site.paths.log}/*.log", "group": site.user, "create": "nocreate"}
         found.append(_file(site, f"/etc/logrotate.d/shardwright-{site.spec.name}", "logrotate/cluster.j2", values))
     return tuple(found)
 
@@ -223,6 +224,8 @@ def _common(site: HostValues) -> dict[str, object]:
         "data_root": paths.data,
         "run_root": paths.run,
         "log_root": paths.log,
+        "named_directories": sorted({named.directory for named in named_paths(site)}),
+        "paths_script": script_path(site),
         "user": site.user,
         "nofile": max(_FILES_FLOOR, clients + _FILES_SPARE),
         "notify": site.notify,
@@ -244,7 +247,8 @@ def _below(site: HostValues, *tops: str) -> bool:
     """Whether a path of the cluster, the server binary or a module is below one of `tops`, which the unit can hide."""
     server = PurePosixPath(site.engine.server)
     modules = (module.path for module in site.spec.modules)
-    return any(f"{path}/".startswith(f"{top}/") for path in (*site.paths.all(), server, *modules) for top in tops)
+    paths = (*site.paths.all(), server, *modules, *(named.path for named in named_paths(site)))
+    return any(f"{path}/".startswith(f"{top}/") for path in paths for top in tops)
 
 
 def _file(site: HostValues, path: str, template: str, values: dict[str, object], mode: str = "0644") -> File:

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass, field
 
-from shardwright.platforms.hosts.blueprint.model import Directory, File, Instance, KernelSetting, Mount
+from shardwright.platforms.hosts.blueprint.model import Directory, File, Instance, KernelSetting, Mount, NamedPath
 from shardwright.platforms.hosts.changes.nodes_conf import CopyNodeLists, RestoreIdentity
 
 
@@ -186,5 +186,6 @@ Action = (
     | Directory
     | File
     | Mount
+    | NamedPath
     | KernelSetting
 )

@@ -20,6 +20,7 @@ from shardwright.platforms.hosts.blueprint.model import (
     Instance,
     KernelSetting,
     Mount,
+    NamedPath,
 )
 from shardwright.platforms.hosts.changes.actions import (
     AcceptMove,
@@ -107,6 +108,7 @@ def batch_script(changes: Sequence[Change], blueprint: Blueprint, family: str, l
     removes = any(isinstance(c.action, Remove) for c in changes)
     names = _LIBRARY + (("remove.sh", "prune.sh") if removes else ())
     names += repository_scripts(family) if any(isinstance(c.action, InstallFromRepository) for c in changes) else ()
+    names += ("named_paths.sh",) if blueprint.named_paths else ()
     library = [script_text(name) for name in names]
     library += [seed_library(blueprint)] if any(isinstance(c.action, Seed) for c in changes) else []
     library += [marks_library(blueprint)] if any(isinstance(c.action, RenameMark) for c in changes) else []
@@ -213,6 +215,9 @@ class _Writer:
                 return self._file(number, file, "put_users")
             case Directory(path, owner, group, mode):
                 return self._call("step", number, "folder", path, owner, group, mode)
+            case NamedPath(_, setting, path):
+                user = self.blueprint.user.name if self.blueprint.user else ""
+                return self._call("step", number, "provide_path", user, setting, path)
             case CreateUser(name):
                 return self._call("step", number, "account", name)
             case KernelSetting(name, path, value):

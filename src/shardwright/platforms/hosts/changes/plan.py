@@ -55,6 +55,7 @@ from shardwright.platforms.hosts.state.host_questions import OPENSSL, give_back_
 from shardwright.platforms.hosts.state.kernel_settings import kernel_warnings, meets
 from shardwright.platforms.hosts.state.marks import former_name
 from shardwright.platforms.hosts.state.model import HostState, PathState
+from shardwright.platforms.hosts.state.named_paths import path_files_on, rotation_files, unprepared_paths
 from shardwright.platforms.hosts.state.neighbours import neighbour_units
 from shardwright.platforms.hosts.state.offers import install_text
 from shardwright.platforms.hosts.state.running_instances import is_running, server_process, sha256_of
@@ -134,6 +135,7 @@ def changes(
     deferred = {} if settled else _deferred(blueprint, state)
     files = tuple(_as_deferred(f, blueprint, deferred) for f in blueprint.files)
     files += tuple(_ways_back(blueprint, state))
+    files += rotation_files(blueprint, state)
     warnings = [*kernel_warnings(blueprint, state)]
     if newer := newer_guard_on(blueprint, state):
         files = without_guard(files, blueprint, state)
@@ -146,6 +148,7 @@ def changes(
         *(Change(Stage.FIREWALL, text, action) for text, action in firewall.opening_changes(blueprint, state)),
         *_modules(blueprint, state, files),
         *file_changes(files, state),
+        *_unused_path_files(blueprint, state, files),
         *_renamed_marks(blueprint, state),
         *_labels(state),
         *_kernel(blueprint, state),
@@ -258,6 +261,15 @@ def _ownership(blueprint: Blueprint, state: HostState) -> Iterator[Change]:
             yield Change(Stage.OWNERSHIP, f"make {directory.path}", directory)
         elif wrong := _wrong(directory, now):
             yield Change(Stage.OWNERSHIP, f"set {wrong} of {directory.path}", directory)
+    for named in unprepared_paths(blueprint, state):
+        yield Change(Stage.OWNERSHIP, f"let the server write {named.path}", named)
+
+
+def _unused_path_files(blueprint: Blueprint, state: HostState, files: tuple[File, ...]) -> Iterator[Change]:
+    wanted = {file.path for file in files}
+    for path in path_files_on(blueprint, state):
+        if path not in wanted:
+            yield Change(Stage.FILES, f"remove {path}", Remove(("drop_files", path)))
 
 
 def _modules(blueprint: Blueprint, state: HostState, files: tuple[File, ...]) -> Iterator[Change]:

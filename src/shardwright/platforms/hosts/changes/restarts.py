@@ -16,7 +16,7 @@ from shardwright.model.script_output import Output
 from shardwright.model.seat import Seat
 from shardwright.model.start_state import StartState
 from shardwright.model.takeover import OldFiles
-from shardwright.platforms.hosts.blueprint.model import Blueprint, File, Instance
+from shardwright.platforms.hosts.blueprint.model import Blueprint, File, Instance, NamedPath
 from shardwright.platforms.hosts.changes import change_script
 from shardwright.platforms.hosts.changes.actions import ReloadManager, RestartInstances, TakeOver
 from shardwright.platforms.hosts.changes.module_trial import server_unit
@@ -97,11 +97,12 @@ def instances_at(blueprint: Blueprint, nodes: Collection[Seat]) -> tuple[Instanc
 def restart_changes(blueprint: Blueprint, state: HostState, instances: Sequence[Instance]) -> tuple[Change, ...]:
     """The changes that restart these instances: first their files, then the restart."""
     configs = {instance.config for instance in instances}
-    files = changes(blueprint, state, settled=True).of(Stage.FILES)
+    needed = changes(blueprint, state, settled=True)
+    files = needed.of(Stage.FILES)
     ours = (change for change in files if isinstance(change.action, File) and change.action.path in configs)
     names = ", ".join(instance.name for instance in instances)
-    modules = _for_modules(blueprint, files) if any(one in blueprint.servers for one in instances) else ()
-    return *modules, *ours, Change(Stage.SERVICES, f"restart {names}", RestartInstances(tuple(instances)))
+    first = _preparations(blueprint, needed.changes) if any(one in blueprint.servers for one in instances) else ()
+    return *first, *ours, Change(Stage.SERVICES, f"restart {names}", RestartInstances(tuple(instances)))
 
 
 def takeover_change(blueprint: Blueprint, old: OldServer, files: OldFiles) -> Change:
@@ -120,13 +121,17 @@ def takeover_change(blueprint: Blueprint, old: OldServer, files: OldFiles) -> Ch
     return Change(Stage.SERVICES, f"take over {instance.name}", TakeOver(instance, facts(old, files)))
 
 
-def _for_modules(blueprint: Blueprint, files: Sequence[Change]) -> Iterator[Change]:
-    """Try the modules, and let the unit allow them: a run that only restarts servers has done neither."""
-    if not blueprint.modules:
+def _preparations(blueprint: Blueprint, needed: Sequence[Change]) -> Iterator[Change]:
+    """Prepare modules and named paths, and let the unit allow them: a run that only restarts servers has not."""
+    if not blueprint.modules and not blueprint.named_paths:
         return
-    yield module_trial(blueprint)
-    for change in files:
-        if change.action == server_unit(blueprint):
+    if blueprint.modules:
+        yield module_trial(blueprint)
+    for change in needed:
+        action = change.action
+        if isinstance(action, NamedPath) or (isinstance(action, File) and action.path == blueprint.paths_script):
+            yield change
+        elif action == server_unit(blueprint):
             yield change
             yield Change(Stage.SERVICES, "reload the units of systemd", ReloadManager())
 

@@ -137,7 +137,10 @@ module_files() {
   [ -z "$SW_MODULES" ] || each "$SW_INSTANCES" one_loader
 }
 
+one_named_path() { describe_path "$SW_USER" "${1%% *}" "${1#* }" "$SW_ROTATION"; }
+
 part_paths() {
+  each "${SW_NAMED_PATHS-}" one_named_path
   module_files
   IFS=$newline
   set -f

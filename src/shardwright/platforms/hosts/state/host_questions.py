@@ -52,6 +52,7 @@ def look_script(blueprints: Iterable[Blueprint]) -> str:
         "other_starts.sh",
         "saved_data.sh",
         "left_data.sh",
+        "named_paths.sh",
         "gather.sh",
     )
     gather = shlex.quote("".join(map(script_text, names)))
@@ -96,6 +97,7 @@ def _questions(blueprints: tuple[Blueprint, ...]) -> dict[str, str]:
     places += pin_paths(first.cluster)
     places += Names.of(first).paths
     places += [give_back_path(i) for i in first.instances]
+    places += [path for b in blueprints for path in (b.paths_script, b.log_rotation) if path]
     places.append(data_note_path(first))
     return {
         "SW_CLUSTER": first.cluster,
@@ -106,6 +108,8 @@ def _questions(blueprints: tuple[Blueprint, ...]) -> dict[str, str]:
         "SW_BUNDLE_CURRENT": source.current if isinstance(source, BundleSource) else "",
         "SW_USER": next((b.user.name for b in blueprints if b.user), ""),
         "SW_PATHS": _lines(places),
+        "SW_NAMED_PATHS": _lines(f"{named.setting} {named.path}" for named in first.named_paths),
+        "SW_ROTATION": first.log_rotation,
         "SW_LABELED": _lines(ours),
         "SW_INSTANCES": _lines(map(_instance, every)),
         "SW_KEY_RECORD": KEY_RECORD,

@@ -30,6 +30,21 @@ class PathState:
 
 
 @dataclass(frozen=True, slots=True)
+class NamedPathState:
+    """A log file or socket that `settings` names.
+
+    Attributes:
+        need: the answer of `path_need` in `named_paths.sh`; ``nothing`` if its server can write it.
+        rotated_by: a file of logrotate, other than ours, that covers it.
+        directory: the one that holds it.
+    """
+
+    need: str = ""
+    rotated_by: str = ""
+    directory: PathState = field(default_factory=PathState)
+
+
+@dataclass(frozen=True, slots=True)
 class UnitState:
     """One systemd or OpenRC service.
 
@@ -417,6 +432,7 @@ class HostState:
     no_restorecon: bool = False
     not_executable: tuple[str, ...] = ()
     unprotected: tuple[tuple[str, str, str], ...] = ()
+    named_paths: tuple[tuple[str, NamedPathState], ...] = ()
     key_record: str = ""
     silent: tuple[str, ...] = ()
     complete: bool = False

@@ -19,6 +19,7 @@ from shardwright.platforms.hosts.state.model import (
     HostState,
     KernelState,
     MountState,
+    NamedPathState,
     NodesState,
     Offers,
     Origin,
@@ -89,6 +90,12 @@ def _origin(row: list[str], disks: Mapping[str, str]) -> Origin:
 def _saved_data(row: list[str]) -> SavedData:
     _, kinds, bus_port, exported, deployment, mark, *_ = row
     return SavedData("sharded" in kinds, "single" in kinds, _number(bus_port), bool(exported), deployment, mark)
+
+
+def _named_path(row: list[str]) -> NamedPathState:
+    _, need, rotated_by, mode, owner, group, *_ = row
+    directory = PathState("directory", mode, owner, group) if mode else PathState()
+    return NamedPathState(need.strip(), rotated_by, directory)
 
 
 def _starter(row: list[str]) -> Starter:
@@ -180,6 +187,7 @@ class _Reader:
             no_restorecon=bool(self.all("no-restorecon")),
             not_executable=tuple(r[0] for r in self.all("not-executable")),
             unprotected=tuple((r[0], r[1], r[2]) for r in self.all("unprotected")),
+            named_paths=tuple((r[0], _named_path(r)) for r in self.all("named-path")),
             key_record=self.one("key-record")[0],
             complete=bool(self.all("end")),
         )

@@ -30,6 +30,7 @@ from shardwright.platforms.hosts.state.host_warnings import file_limit_warning
 from shardwright.platforms.hosts.state.marks import marked_host
 from shardwright.platforms.hosts.state.model import HostState
 from shardwright.platforms.hosts.state.module_files import module_refusals
+from shardwright.platforms.hosts.state.named_paths import named_path_refusals
 from shardwright.platforms.hosts.state.neighbours import neighbour_units
 from shardwright.platforms.hosts.state.noexec import noexec_refusals
 from shardwright.platforms.hosts.state.offers import offer_refusals, package_downgrades
@@ -73,6 +74,7 @@ def refusals(spec: ClusterSpec, host: HostSpec, blueprint: Blueprint, state: Hos
         *_address(who, blueprint, state),
         *_files(who, spec, blueprint, state),
         *_paths(who, blueprint, state),
+        *named_path_refusals(who, blueprint, state),
         *noexec_refusals(who, spec, blueprint, state),
         *_backups(who, spec, blueprint, state),
         *_ports(who, blueprint, state),
