@@ -1,6 +1,7 @@
-"""Directives that shardwright writes itself or does not offer, and what to set in `cluster.yml` instead.
+"""Directives that never go from `settings` to a server: what harm each would do, and what to write instead.
 
-Knows no versions: a reserved name is rejected even if the server does not know it.
+`spec.checks.reserved_settings` accepts the harmless cases.
+Knows no versions: a name is reserved even if the server does not know it.
 `appendonly`, `save` and related directives could be plain settings, but they must change in a fixed order: first on the
 running server, then in the file. Only the code for the `persistence` section does that.
 """
@@ -63,7 +64,7 @@ OWNED: Mapping[str, str] = MappingProxyType(
         "tls-expected-peer-name": "tls.peer_name",
         "include": _NEVER,
         "loadmodule": "modules",
-        "rename-command": _NEVER,
+        "rename-command": "users",
         "enable-protected-configs": _NEVER,
         "enable-debug-command": _NEVER,
         "enable-module-command": _NEVER,
@@ -72,25 +73,88 @@ OWNED: Mapping[str, str] = MappingProxyType(
 PER_SERVER = frozenset({"logfile"})
 """Allowed under `settings`, but each server has its own value. So only its file has it, and no topology."""
 _PREFIXES = ("tls-", "cluster-announce-", "rdma-")
-"""Directives that start like this are not offered, unless they are in `OWNED`."""
-_SOCKET = "servers listen only on TCP ports: shardwright has no field for a Unix socket"
-_FILE_NAME = "the data must have the usual file names; paths.data sets only their directory"
-_OWN_PORTS = "servers announce the ports that they listen on; on Kubernetes, see kubernetes.expose"
-_WHY_NEVER: Mapping[str, str] = MappingProxyType(
+"""Directives that start like this are not offered, unless they are in `OWNED` or start with one of `_FREE`."""
+_FREE = ("tls-protocols", "tls-ciphers", "tls-prefer-server-ciphers", "tls-session-")
+
+WRITTEN: Mapping[str, str] = MappingProxyType(
     {
-        **dict.fromkeys(("unixsocket", "unixsocketperm", "unixsocketgroup"), _SOCKET),
-        **dict.fromkeys(("appendfilename", "appenddirname", "dbfilename"), _FILE_NAME),
-        **dict.fromkeys(
-            ("cluster-announce-port", "cluster-announce-bus-port", "cluster-announce-tls-port"), _OWN_PORTS
-        ),
-        "include": "the server silently ignores a missing file; write its settings here",
-        "rename-command": "shardwright needs the original names of commands; to restrict clients, use the section "
-        "users",
-        "enable-protected-configs": "it lets any client move the data directory",
-        "enable-debug-command": "it lets any client crash the server",
-        "enable-module-command": "it lets any client run code",
+        "dbfilename": "dump.rdb",
+        "appendfilename": "appendonly.aof",
+        "appenddirname": "appendonlydir",
+        "cluster-config-file": "nodes.conf",
+        "daemonize": "no",
+        "enable-protected-configs": "no",
+        "enable-debug-command": "no",
+        "enable-module-command": "no",
     }
 )
+"""The values that all servers have."""
+
+IGNORED: Mapping[str, str] = MappingProxyType(
+    {
+        "daemonize": "the service manager runs the server in the background, and would lose one that forks",
+        "supervised": "shardwright sets it to fit the service manager of each host",
+        "pidfile": "each server has its own in paths.run, where shardwright looks for it",
+        "cluster-config-file": "each server has its own nodes.conf in its data directory",
+        "cluster-announce-human-nodename": "all servers would have the same name in each other's logs",
+    }
+)
+"""Directives that no client or data depends on, and why they are ignored."""
+
+_NAMES_BY_HARM = {
+    "the service can't write there: servers listen only on TCP ports": "unixsocket unixsocketperm unixsocketgroup",
+    "the server might not listen on the address that it announces": "bind",
+    "deploys, peers and the firewall would use another port than the server": "port tls-port cluster-port",
+    "all hosts would connect from one address, and those that lack it could not replicate": "bind-source-addr",
+    "with security.open, it would refuse every client and replica on another host": "protected-mode",
+    "it contradicts the field mode, so the servers would refuse the commands that set them up": "cluster-enabled",
+    "all servers would announce the same address, so clients and peers would reach the wrong one": (
+        "cluster-announce-ip cluster-announce-hostname cluster-announce-client-ipv4 cluster-announce-client-ipv6 "
+        "replica-announce-ip slave-announce-ip"
+    ),
+    "clients and peers would miss the servers, which must announce the ports that they listen on": (
+        "cluster-announce-port cluster-announce-bus-port cluster-announce-tls-port cluster-announce-client-port "
+        "cluster-announce-client-tls-port replica-announce-port slave-announce-port"
+    ),
+    "each server, also the primary, would replace its keys with those of that address": "replicaof slaveof",
+    "all servers would claim one zone, so clients would read from distant ones": "availability-zone",
+    "each server has its own directory: in another one, the checks at a start would miss its data": "dir",
+    "the checks at a start look for the usual file names, and would take a server with data for empty": (
+        "dbfilename appendfilename appenddirname"
+    ),
+    "everyone who reads this file would have the password, and deploys could not log in": "requirepass",
+    "replicas would keep this login when passwords change, and stop replicating": (
+        "masterauth primaryauth masteruser primaryuser"
+    ),
+    "it could lock out deploys and replicas, whose users are in the server's configuration": "user aclfile",
+    "it contradicts the section persistence, and the wrong choice could lose data": "appendonly appendfsync save",
+    "servers that change it one by one would be cut off from each other": (
+        "tls-cluster tls-replication cluster-bus-port-protected-mode"
+    ),
+    "no deploy would install or renew that file, and a server does not start without it": (
+        "tls-ca-cert-file tls-ca-cert-dir tls-cert-file tls-key-file tls-client-cert-file tls-client-key-file "
+        "tls-dh-params-file"
+    ),
+    "everyone who reads this file would have the key's password": "tls-key-file-pass tls-client-key-file-pass",
+    "servers would demand other certificates than Sentinels, proxies and clients are set up for": (
+        "tls-auth-clients tls-auth-clients-user tls-expected-peer-name"
+    ),
+    "all servers could load a new certificate before a deploy has tried it on one": "tls-auto-reload-interval",
+    "RDMA would open a way to the data that neither TLS nor the firewall covers": (
+        "rdma-port rdma-bind rdma-rx-size rdma-completion-vector"
+    ),
+    "its lines would escape all checks, and the server silently ignores a pattern without files": "include",
+    "backups and restores could not read the module's keys": "loadmodule",
+    "a server can't load an append-only file, or follow a primary, that uses the other name": "rename-command",
+    "it lets clients move the data directory, and write files as the server's user": "enable-protected-configs",
+    "it lets clients crash the server, or change keys without its replicas": "enable-debug-command",
+    "it lets clients run code, and write keys that the server can't load after a restart": "enable-module-command",
+}
+HARMS: Mapping[str, str] = MappingProxyType(
+    {name: harm for harm, names in _NAMES_BY_HARM.items() for name in names.split()}
+)
+"""What each reserved directive would do under `settings`. A test requires an entry here or in `IGNORED`."""
+_UNKNOWN_HARM = "shardwright does not know it, and it may change how servers reach each other"
 
 
 def owner(name: str) -> str | None:
@@ -98,14 +162,13 @@ def owner(name: str) -> str | None:
     lower = name.lower()
     if lower in OWNED:
         return OWNED[lower]
-    return _NEVER if lower.startswith(_PREFIXES) else None
+    return _NEVER if lower.startswith(_PREFIXES) and not lower.startswith(_FREE) else None
 
 
 def advice(name: str) -> str:
-    """What to do instead of writing a reserved directive under `settings`."""
+    """The harm of a reserved directive under `settings`, and what to do instead."""
     field = owner(name)
-    if field == _NEVER:
-        return _WHY_NEVER.get(name.lower(), "shardwright does not offer it") + "; remove it"
-    if field == _DERIVED:
-        return "remove it: shardwright writes it for every node"
-    return f"remove it from settings; set {field} instead"
+    harm = HARMS.get(name.lower()) or IGNORED.get(name.lower(), _UNKNOWN_HARM)
+    if field in (_NEVER, _DERIVED):
+        return f"{harm}; remove it"
+    return f"{harm}; remove it from settings, and set {field} instead"

@@ -145,7 +145,7 @@ def _unknown(engine: Engine, table: Table, name: str) -> Problem:
     near = difflib.get_close_matches(lower, candidates, n=1, cutoff=0.6)
     of_all = difflib.get_close_matches(lower, table.directives, n=1, cutoff=0.8)
     if of_all and of_all[0] not in near and reserved_directives.owner(of_all[0]) is not None:
-        hint = f"did you mean {of_all[0]}? then {reserved_directives.advice(of_all[0])}"
+        hint = f"did you mean {of_all[0]}? but {reserved_directives.advice(of_all[0])}"
     else:
         hint = f"did you mean {near[0]}?" if near else f"remove it; {newer_advice(engine.product)}"
     guess = "" if table.known else " (nearest table to the wanted version)"

@@ -20,12 +20,14 @@ from shardwright.spec.checks import (
     firewall,
     kubernetes,
     modules,
+    reserved_settings,
     sentinel,
     setting_paths,
     sidecars,
     standalone,
     storage,
     tls,
+    tls_settings,
     users,
 )
 from shardwright.spec.checks import hosts as host_checks
@@ -138,6 +140,7 @@ def loads(
         sentinel.settle(made)
         standalone.settle(made)
         engine_source.settle(made)
+        reserved_settings.settle(made)
         host_checks.check(made)
         engine_source.check(made)
         made.sections["repository"] = repository_of(made)
@@ -145,6 +148,7 @@ def loads(
         setting_paths.check(made)
         kubernetes.check(made)
         tls.check(made)
+        tls_settings.check(made)
         sentinel.check(made)
         standalone.check(made)
         sidecars.check(made)

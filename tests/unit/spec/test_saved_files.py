@@ -110,7 +110,7 @@ CAUSES = [
     (
         MINIMAL + "settings:\n  client-output-buffer-limit: normal 0 0 0\n  client-output-buffer-limit: pubsub 0 0 0\n",
         10,
-        "the classes as one list",
+        "its lines as one list",
     ),
 ]
 

@@ -59,7 +59,7 @@ from shardwright.spec.schema.repository import RepositorySection
 from shardwright.spec.schema.section import Section
 from shardwright.spec.schema.security import PasswordSection, SecuritySection, TlsSection, UserSection
 from shardwright.spec.schema.storage import BackupSection, MountSection, StorageSection
-from shardwright.spec.text.pasted_text import AS_FIELDS
+from shardwright.spec.text.pasted_text import AS_FIELDS, REPEATED
 from shardwright.spec.text.scalars import is_secret, key_shown, printable, shown
 from shardwright.spec.text.yaml_lines import MAX_ENTRIES, Document, Path, path_text
 from shardwright.spec.values.names import nearest
@@ -359,8 +359,8 @@ def _settings(made: Draft, value: dict[str, object]) -> dict[str, str]:
     settings: dict[str, str] = {}
     for key, given in value.items():
         item = given
-        if key.lower() == "client-output-buffer-limit" and isinstance(given, list):
-            item = " ".join(map(str, given))  # redis.conf has one line for each class of clients
+        if key.lower() in REPEATED and isinstance(given, list):
+            item = " ".join(map(str, given))
         try:
             settings |= _adapter("settings").validate_python({key: item}, strict=True)
         except ValidationError as error:

@@ -110,9 +110,6 @@ def _majority(section: SentinelSection) -> int:
 def _settings(draft: Draft) -> None:
     settings = draft.sections.get("settings")
     for name, value in settings.items() if isinstance(settings, dict) else ():
-        if name.lower().startswith("cluster-"):
-            wanted = "no settings of a cluster with mode: sentinel"
-            draft.refuse("not-with-sentinels", ("settings", name), name, wanted, "remove it", key=True)
         if name.lower() in ("replica-priority", "slave-priority") and value in ("0", "1"):
             hint = "remove it: Sentinels promote no replica with 0, and a planned failover needs 1"
             draft.refuse("priority-too-low", ("settings", name), f"{name} {value}", "at least 2", hint)

@@ -37,10 +37,6 @@ def check(draft: Draft) -> None:
     for name, reason in MEANINGLESS.items():
         if draft.given(name):
             draft.refuse("not-standalone", (name,), name, WANTED, reason, key=True)
-    settings = draft.sections.get("settings")
-    for name in settings if isinstance(settings, dict) else ():
-        if name.lower().startswith("cluster-"):
-            draft.refuse("not-standalone", ("settings", name), name, WANTED, "remove it", key=True)
     _hosts(draft)
     _pod(draft)
 

@@ -13,6 +13,7 @@ from typing import Any
 from shardwright.spec.schema.document import InventorySection, SpecSection
 from shardwright.spec.schema.policies import ALL, NONE
 from shardwright.spec.schema.section import Section
+from shardwright.spec.text.pasted_text import REPEATED
 from shardwright.spec.values.value_limits import Between, Words
 
 DIALECT = "https://json-schema.org/draft/2020-12/schema"
@@ -100,8 +101,8 @@ def _short_forms(made: dict[str, Any], parts: dict[str, Any]) -> None:
     made["properties"]["modules"]["items"] = {"anyOf": [{"type": "string"}, {"$ref": "#/$defs/ModuleSection"}]}
     module = parts["ModuleSection"]["properties"]
     module["arguments"]["items"] = module["settings"]["additionalProperties"] = {"type": ["string", "number"]}
-    classes = {"type": ["string", "array"], "items": {"type": "string"}, "description": "limits by class of clients"}
-    made["properties"]["settings"]["properties"] = {"client-output-buffer-limit": classes}
+    lines = {"type": ["string", "array"], "items": {"type": "string"}, "description": "one item for each line"}
+    made["properties"]["settings"]["properties"] = {name: dict(lines) for name in REPEATED}
     parts["PasswordSection"]["properties"]["command"]["minItems"] = 1
     parts["PersistenceSection"]["properties"]["save"]["items"] = {
         "type": "string",

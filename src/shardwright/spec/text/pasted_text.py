@@ -40,6 +40,11 @@ _LEFTOVERS = (
 _TEMPLATE = re.compile(r"\{\{|\{%")
 _DIRECTIVE = re.compile(r" +[a-z][a-z0-9-]* +[^:]*")
 AS_FIELDS = "redis.conf's lines need a colon here, each on a line of its own:  maxmemory: 1gb"
+REPEATED = {
+    "client-output-buffer-limit": "[normal 0 0 0, replica 256mb 64mb 60]",
+    "save": "[3600 1, 300 100]",
+}
+"""Directives that have several lines in redis.conf, and may be lists under `settings`; with an example of each."""
 
 
 def look_alike(text: str, path: str, line: int) -> Problem | None:

@@ -307,10 +307,9 @@ def _too_large(path: Path, limit: int, what: str, line: int) -> _Stop:
 
 def _once(path: Path) -> str:
     """How to write a key only once. redis.conf repeats some directives."""
-    if path == ("settings", "client-output-buffer-limit"):
-        return "write the classes as one list:  client-output-buffer-limit: [normal 0 0 0, replica 256mb 64mb 60]"
-    if path == ("settings", "save"):
-        return 'write the save points as one list, outside of settings:  persistence: {save: ["3600 1", "300 100"]}'
+    for name, example in pasted_text.REPEATED.items():
+        if path == ("settings", name):
+            return f"write its lines as one list:  {name}: {example}"
     return "keep one of them"
 
 

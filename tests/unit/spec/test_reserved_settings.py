@@ -1,0 +1,98 @@
+"""A directive under `settings` is refused only for a harm, and the refusal states it."""
+
+from __future__ import annotations
+
+import pytest
+
+from shardwright.engines import OWNED, owner, tables
+from shardwright.engines.reserved_directives import HARMS, IGNORED
+from shardwright.errors import SpecError
+from shardwright.spec.load import loads
+
+HOST = 'name: cache\nengine: valkey\nhosts: [{name: here, address: 127.0.0.1, connect: "@local", instances: %d}]\n'
+CLUSTER = HOST % 6 + "spread: none\n"
+SINGLE = HOST % 1 + "mode: standalone\n"
+KNOWN = {name for product in ("redis", "valkey") for table in tables(product) for name in table.directives}
+RESERVED = sorted(name for name in KNOWN | set(OWNED) if owner(name))
+CONTRADICTIONS = {"appendonly": "no", "appendfsync": "no", "save": "60 1"}
+
+
+def refusal(text):
+    with pytest.raises(SpecError) as caught:
+        loads(text)
+    return caught.value
+
+
+@pytest.mark.parametrize("name", [name for name in RESERVED if name not in IGNORED])
+def test_each_refused_directive_shows_its_harm(name):
+    fields = "persistence: {aof: true, fsync: always, save: []}\n"
+    error = refusal(CLUSTER + fields + f"settings: {{{name}: {CONTRADICTIONS.get(name, 'other')}}}")
+    assert HARMS[name] in str(error)
+
+
+@pytest.mark.parametrize("name", IGNORED)
+def test_each_other_one_is_ignored_with_a_warning(name):
+    spec, warnings = loads(CLUSTER + f"settings: {{{name}: other}}")
+    assert spec == loads(CLUSTER)[0]
+    assert [warning.code for warning in warnings] == ["setting-ignored"]
+
+
+@pytest.mark.parametrize(
+    "line",
+    [
+        "daemonize: no",
+        "protected-mode: yes",
+        "protected-mode: no",
+        "port: 6379",
+        "dbfilename: dump.rdb",
+        "appendfilename: appendonly.aof",
+        "appenddirname: appendonlydir",
+        "Cluster-Enabled: yes",
+        "cluster-config-file: nodes.conf",
+        "enable-debug-command: no",
+        "appendonly: yes",
+    ],
+)
+def test_a_line_that_changes_nothing_is_accepted_in_silence(line):
+    assert loads(CLUSTER + f"settings: {{{line}}}") == loads(CLUSTER)
+
+
+@pytest.mark.parametrize(
+    ("directives", "fields"),
+    [
+        ("port: 7000", "port: 7000"),
+        ("appendonly: no, save: ''", "persistence: {aof: false, save: []}"),
+        ("appendfsync: always", "persistence: {fsync: always}"),
+        ("save: 900 1 300 10", "persistence: {save: [900 1, 300 10]}"),
+        ("save: [900 1, 300 10]", "persistence: {save: [900 1, 300 10]}"),
+    ],
+)
+def test_a_directive_sets_its_field(directives, fields):
+    wanted = loads(SINGLE + fields)[0]
+    assert loads(SINGLE + f"settings: {{{directives}}}")[0] == wanted
+    assert loads(SINGLE + f"settings: {{{directives}}}\n{fields}")[0] == wanted
+
+
+@pytest.mark.parametrize(
+    ("text", "code"),
+    [
+        ("settings: {port: 7000}\nport: 7001", "setting-owned"),
+        ("settings: {port: 0}", "setting-owned"),
+        ("settings: {port: 6379}\ntls: true", "setting-owned"),
+        ("settings: {cluster-enabled: yes}", "setting-owned"),
+        ("settings: {protected-mode: yes}\nsecurity: {open: true}", "setting-owned"),
+        ("settings: {save: 900}", "setting-value"),
+        ("settings: {appendonly: maybe}", "setting-value"),
+        ("settings: {tls-protocols: TLSv1.1}\ntls: true", "setting-value"),
+        ("settings: {tls-ciphersuites: TLS_AES_128_CCM_SHA256}\ntls: true", "setting-value"),
+        ("settings: {tls-protocols: TLSv1.2, tls-ciphers: aRSA}\ntls: true", "tls-options"),
+    ],
+)
+def test_a_contradiction_or_a_lockout_is_refused(text, code):
+    assert [problem.code for problem in refusal(SINGLE + text).problems] == [code]
+
+
+def test_a_single_server_ignores_the_settings_of_a_cluster():
+    spec, warnings = loads(SINGLE + "settings: {cluster-node-timeout: 5000}")
+    assert spec.settings == ()
+    assert [warning.code for warning in warnings] == ["setting-ignored"]
