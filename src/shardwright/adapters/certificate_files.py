@@ -187,6 +187,12 @@ def _known_as(host: HostSpec, tls: Tls) -> tuple[str, ...]:
     return tuple(name for name in (host.announced, host.hostname, tls.peer_name) if name)
 
 
+def _further_addresses(spec: ClusterSpec) -> list[str]:
+    """Return the addresses of `bind`, except those of hosts: no host may pass for another."""
+    taken = {*LOOPBACK, *(address for host in spec.hosts for address in host.addresses)}
+    return [address for address in spec.listeners.destinations if address not in taken]
+
+
 def _other_names(host: HostSpec) -> tuple[str, ...]:
     """Return what clients may also call a host: its private address, and its DNS names."""
     return (*host.addresses[1:], *(name.removesuffix(".") for name, _ in host.dns_names))
@@ -211,7 +217,8 @@ def _made(spec: ClusterSpec, tls: Tls) -> Certificates:
     with _locked(directory):
         ca = _OwnCa(directory / "ca.crt", Path(tls.ca_key or directory / "ca.key"), tls.ca_password)
         trusted, cert = _trusted(directory, ca.prepare(spec.name))
-        names = {h.name: (*_known_as(h, tls), *_other_names(h), h.name, *LOOPBACK) for h in spec.hosts}
+        further = _further_addresses(spec)
+        names = {h.name: (*_known_as(h, tls), *_other_names(h), h.name, *LOOPBACK, *further) for h in spec.hosts}
         if spec.kubernetes is not None:
             names = {PODS: _service_names(spec.name, spec.kubernetes)}
         hosts = {name: _leaf(directory, ca, trusted, name, known) for name, known in names.items()}

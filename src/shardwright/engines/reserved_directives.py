@@ -17,7 +17,6 @@ _DERIVED = "written for every node"
 OWNED: Mapping[str, str] = MappingProxyType(
     {
         "port": "hosts[].ports",
-        "bind": "hosts[].address",
         "bind-source-addr": _NEVER,
         "protected-mode": _DERIVED,
         "cluster-enabled": _DERIVED,
@@ -35,9 +34,6 @@ OWNED: Mapping[str, str] = MappingProxyType(
         "availability-zone": "hosts[].zone",
         "dir": "paths.data",
         "pidfile": _DERIVED,
-        "unixsocket": _NEVER,
-        "unixsocketperm": _NEVER,
-        "unixsocketgroup": _NEVER,
         "daemonize": _DERIVED,
         "supervised": _DERIVED,
         "requirepass": "security.password",
@@ -70,7 +66,7 @@ OWNED: Mapping[str, str] = MappingProxyType(
         "enable-module-command": _NEVER,
     }
 )
-PER_SERVER = frozenset({"logfile"})
+PER_SERVER = frozenset({"bind", "unixsocket", "unixsocketperm", "unixsocketgroup", "logfile"})
 """Allowed under `settings`, but each server has its own value. So only its file has it, and no topology."""
 _PREFIXES = ("tls-", "cluster-announce-", "rdma-")
 """Directives that start like this are not offered, unless they are in `OWNED` or start with one of `_FREE`."""
@@ -102,8 +98,6 @@ IGNORED: Mapping[str, str] = MappingProxyType(
 """Directives that no client or data depends on, and why they are ignored."""
 
 _NAMES_BY_HARM = {
-    "the service can't write there: servers listen only on TCP ports": "unixsocket unixsocketperm unixsocketgroup",
-    "the server might not listen on the address that it announces": "bind",
     "deploys, peers and the firewall would use another port than the server": "port tls-port cluster-port",
     "all hosts would connect from one address, and those that lack it could not replicate": "bind-source-addr",
     "with security.open, it would refuse every client and replica on another host": "protected-mode",

@@ -35,7 +35,7 @@ _ADDED = "# pending:"
 """Lists pending settings that have no old line. If the edit is undone, the server that tried them must lose them."""
 _NAMED_LOGIN = "masteruser default"
 """A primary that has no password yet refuses a password alone, but takes any beside a user name."""
-_SWITCHES = ("appendonly", "loadmodule", "port", "tls-port", "tls-auth-clients")
+_SWITCHES = ("appendonly", "loadmodule", "port", "tls-port", "tls-auth-clients", "bind", "unixsocket")
 """Changes of these need a check, too, but the files must have them before the servers."""
 
 

@@ -87,6 +87,8 @@ def undeclared(view: ServerFacts, declared: Collection[str] = ()) -> Iterator[tu
 
 def with_default_of(view: ServerFacts, directive: Directive) -> Directive:
     """Return the directive with its default on this server. The tables were read from nodes of a cluster."""
+    if directive.name == "unixsocket":  # the tables have none, because their servers had a socket
+        return replace(directive, default="")
     unsharded = directive.name == "databases" and view.settings.get("cluster-enabled") == "no"
     return replace(directive, default="16") if unsharded else directive
 

@@ -19,6 +19,7 @@ from shardwright.spec.checks import (
     engine_source,
     firewall,
     kubernetes,
+    listeners,
     modules,
     reserved_settings,
     sentinel,
@@ -139,6 +140,7 @@ def loads(
         addresses.resolve(made, look_up)
         sentinel.settle(made)
         standalone.settle(made)
+        listeners.settle(made)
         engine_source.settle(made)
         reserved_settings.settle(made)
         host_checks.check(made)
@@ -152,6 +154,7 @@ def loads(
         sentinel.check(made)
         standalone.check(made)
         sidecars.check(made)
+        listeners.check(made)
         firewall.check(made, find_addresses)
         modules.check(made)
         known = (os.environ if env is None else env) if passwords else None

@@ -4,7 +4,7 @@
 # An address may come long after the boot (DHCP). A server that can't bind to it would end.
 await_address() {
     tries=900
-    until has_address; do
+    until has_all_addresses; do
         tell_once "waiting, at most 90 s: this host does not have the address $bound yet"
         [ $((tries -= 1)) -gt 0 ] || return 0
         nap 0.1
@@ -12,15 +12,20 @@ await_address() {
 }
 
 keeps_address() { # before a stop; says so if the server can no longer be reached
-    [ "$platform" = hosts ] && ! has_address || return 0
+    [ "$platform" = hosts ] && ! has_address "${inside:-$address}" || return 0
     can_connect && talk "$address" "$asked" PING && return 0
     tell "this host no longer has the address $bound: stopping without a handover; hint: order the service that provides it \
 before this one: shardwright explain host"
     return 1
 }
 
-has_address() { # sets `bound`
-    bound=${inside:-$address}
+has_all_addresses() { # with the further ones of `bind`, except those that a dash makes optional
+    further=$(awk '$1 == "bind" { gsub(/"/, ""); for (n = 3; n <= NF; n++) if ($n ~ /^[0-9a-f:.]+$/) print $n }' "$conf")
+    for listener in "${inside:-$address}" $further; do has_address "$listener" || return 1; done
+}
+
+has_address() { # ADDRESS: sets `bound`
+    bound=$1
     case $bound in
     127.* | ::1 | 0.0.0.0 | ::) return 0 ;;
     *:*) # /proc has all 32 digits; flag 40: not usable yet

@@ -76,5 +76,8 @@ paths() { # PORT
 read_conf() { # reads where the server listens, and how to connect
     [ -r "$conf" ] || refuse config-unreadable "$conf is not there or can't be read" "deploy again"
     address=${outside:-$(setting bind)}
+    case "$platform $address" in 'hosts 0.0.0.0' | 'hosts ::') # peers know it by another address than its wildcard
+        address=$(awk '/^(cluster-|replica-|sentinel )announce-ip / { gsub(/"/, ""); print $NF; exit }' "$conf") ;;
+    esac
     secret=$(login_of "$conf")
 }

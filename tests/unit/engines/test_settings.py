@@ -65,7 +65,6 @@ def test_right_settings_have_no_problem(engine: Engine, name: str, value: str) -
         ("appendonly", "yes", "setting-owned", "persistence.aof"),
         ("tls-cert-file", "/x", "setting-owned", "set tls.cert"),
         ("tls-of-tomorrow", "yes", "setting-owned", "does not know it"),
-        ("unixsocket", "/run/x.sock", "setting-owned", "only on TCP"),
         ("dbfilename", "x.rdb", "setting-owned", "usual file names"),
         ("cluster-announce-port", "1", "setting-owned", "the ports that they listen on"),
         ("include", "/x/*.conf", "setting-owned", "silently"),

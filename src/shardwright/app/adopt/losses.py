@@ -74,7 +74,12 @@ def _reserved(view: ServerFacts, server: ServerDetails) -> Iterator[tuple[str, s
     has_tls, is_cluster = config.get("tls-port", "0") != "0", config.get("cluster-enabled") == "yes"
     for name, value in config.items():
         directive = table.get(name) if table is not None else None
-        if directive is None or directive.name != name or directive.alias or owner(name) is None:
+        if (
+            directive is None
+            or directive.name != name
+            or directive.alias
+            or (owner(name) is None and name != "unixsocket")
+        ):
             continue
         idle = (name.startswith("tls-") and not has_tls) or (name.startswith("cluster-") and not is_cluster)
         expressed = name in _REPLACED or name in SECRETS or (name, value) == ("tls-auth-clients-user", "CN")

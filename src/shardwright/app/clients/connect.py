@@ -34,6 +34,14 @@ class EndpointFields(TypedDict):
     url: str
 
 
+class SocketFields(TypedDict):
+    """The Unix socket of a server, on its host."""
+
+    server: str
+    path: str
+    url: str
+
+
 class Connection(TypedDict):
     """All that a client needs. docs/start/clients.md explains the fields."""
 
@@ -44,6 +52,8 @@ class Connection(TypedDict):
     servers: list[EndpointFields]
     proxies: list[EndpointFields]
     outside: list[EndpointFields]
+    further_addresses: NotRequired[list[str]]
+    sockets: NotRequired[list[SocketFields]]
     user: str
     password: NotRequired[str]
     password_needed: bool
@@ -69,13 +79,9 @@ class ClientEndpoint:
 
     def url(self, user: str = DEFAULT, password: Secret | None = None) -> str:
         """Return the URL for client libraries and ``redis-cli -u``. It contains `password` in plain text, if given."""
-        name = (
-            quote(user, safe="") if user != DEFAULT or password is not None else ""
-        )  # redis-cli needs the name if there is a password
-        word = f":{quote(password.reveal(), safe='')}" if password is not None else ""
         scheme = "rediss" if self.encrypted else "redis"
         place = host_port(self.endpoint.host, self.port)
-        return f"{scheme}://{name}{word}{'@' if name or word else ''}{place}"
+        return f"{scheme}://{_url_login(user, password)}{place}"
 
     def fields(self, user: str, password: Secret | None) -> EndpointFields:
         """Return it as plain data, with the URL for this login."""
@@ -88,6 +94,12 @@ class ClientEndpoint:
     def port(self) -> int:
         """The port that clients connect to."""
         return self.endpoint.peer_port if self.encrypted else self.endpoint.port
+
+
+def _url_login(user: str, password: Secret | None) -> str:
+    if password is not None:  # redis-cli then needs the name, too
+        return f"{quote(user, safe='')}:{quote(password.reveal(), safe='')}@"
+    return f"{quote(user, safe='')}@" if user != DEFAULT else ""
 
 
 def observed_connection(environment: Environment, user: UserSpec, *, reveal: bool) -> Connection:
@@ -132,6 +144,10 @@ def _connection(
         password_needed=user.password is not None or bool(user.hashes),
         tls=tls is not None,
     )
+    if spec.listeners.further:
+        connection["further_addresses"] = [str(listener.ip) for listener in spec.listeners.further]
+    if spec.setting("unixsocket", ""):
+        connection["sockets"] = _sockets(environment, _url_login(user.name, password))
     if password is not None:
         connection["password"] = password.reveal()
     if tls is not None and ca:
@@ -139,6 +155,14 @@ def _connection(
         if tls.auth_clients is AuthClients.YES and not tls.ca and not tls.secret:
             connection["certificate"] = os.path.relpath(f"{os.path.dirname(ca)}/{CLIENT}.pem")
     return connection
+
+
+def _sockets(environment: Environment, login: str) -> list[SocketFields]:
+    sockets = []
+    for seat in environment.servers.nodes:
+        path = environment.spec.path_setting("unixsocket", environment.addresses.endpoint(seat).port)
+        sockets.append(SocketFields(server=str(seat), path=path, url=f"unix://{login}{quote(path)}"))
+    return sockets
 
 
 def _client_kind(spec: ClusterSpec) -> ClientKind:

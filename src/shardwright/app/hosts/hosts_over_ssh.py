@@ -14,6 +14,7 @@ from shardwright.errors import PlanError
 from shardwright.model.process import server_of
 from shardwright.model.progress import Progress, no_progress
 from shardwright.model.seat import Seat
+from shardwright.modes.settings.server_configuration import is_loopback
 from shardwright.platforms.hosts.control.connections import Connections
 from shardwright.platforms.hosts.control.lock import ClusterLock
 from shardwright.platforms.hosts.control.lock_scope import folder_key
@@ -93,9 +94,12 @@ def through_hosts(
     hosts = {host.name: host for host in spec.hosts}
 
     def connect(seat: Seat, endpoint: Endpoint, seconds: float) -> socket.socket:
-        if seat.host not in hosts:
+        host = hosts.get(seat.host)
+        # A server that cluster.yml lacks may be on the loopback address of the only host. That is not this machine's.
+        if host is None and len(hosts) == 1 and is_loopback(endpoint.host):
+            host = spec.hosts[0]
+        if host is None:
             return socket.create_connection((endpoint.host, endpoint.port), seconds)
-        host = hosts[seat.host]
         inside = replace(endpoint, host=host.address) if endpoint.host == host.announce else endpoint
         return connections.forward(host, inside, seconds)
 

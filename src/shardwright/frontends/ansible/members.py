@@ -174,4 +174,5 @@ def _is_reached_as(other: InventoryHost, host: HostSpec) -> bool:
         return other.name in ("localhost", "127.0.0.1") and other.target(TOOL) == LOCAL
     targets = {other.name, other.target(TOOL), announced_of(other, TOOL)}
     same_port = number(other.value(TOOL, "port") or 22) == (host.ssh.port or 22)
-    return same_port and not targets.isdisjoint({host.connect, host.announced})
+    names = {host.connect} if host.is_remote_loopback else {host.connect, host.announced}
+    return same_port and not targets.isdisjoint(names)

@@ -80,6 +80,13 @@ def connect(environment: str, name: str | None, reveal: bool, as_json: bool) -> 
     needs_password = connection["password_needed"]
     for server in outside if outside and spec.mode.sharded else servers:  # they redirect all clients outside
         echo_data(server["url"])
+    if any(host.is_remote_loopback for host in spec.hosts):
+        echo(f"this address is for clients on {spec.hosts[0].name} itself", err=True)
+    if "further_addresses" in connection:
+        echo(f"the same ports are open on {', '.join(connection['further_addresses'])}", err=True)
+    if "sockets" in connection:
+        urls = " ".join(dict.fromkeys(socket["url"] for socket in connection["sockets"]))
+        echo_data(f"clients on a server's host can use its socket: {urls}", err=True)
     if spec.sentinel is not None:
         echo(f"these are Sentinels: clients ask them for the primary {spec.sentinel.primary_name}", err=True)
         needs = [*(["the login"] if needs_password else []), *(["TLS"] if spec.tls is not None else [])]

@@ -128,7 +128,7 @@ def _rules(host: HostSpec) -> Iterator[Callable[[InventoryHost], bool]]:
     yield lambda other: other.value(TOOL, "name") == host.name
     yield lambda other: name_of(other, TOOL) == host.name
     yield lambda other: host.connect in (other.name.removeprefix("@ssh/"), other.target(TOOL))
-    if host.address:
+    if host.address and not host.is_remote_loopback:
         known_by = {host.announced, *(name for name, address in host.dns_names if address == host.announced)}
         yield lambda other: not known_by.isdisjoint((announced_of(other, TOOL), other.target(TOOL)))
 

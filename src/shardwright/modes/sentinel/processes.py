@@ -18,7 +18,8 @@ from shardwright.modes.sentinel.sentinel_users import sentinel_login, sentinel_s
 from shardwright.modes.sentinel.topology import SENTINEL, Topology
 from shardwright.modes.settings.server_configuration import (
     STOP_SECONDS,
-    is_loopback,
+    bind_line,
+    is_only_on_loopback,
     server_configuration,
     tls_values,
 )
@@ -85,11 +86,11 @@ def _sentinel_configuration(spec: ClusterSpec, home: Home) -> str:
         "own": file_quoting.directive,
         "seat": home.seat,
         "cluster": spec.name,
-        "address": home.address,
+        "bind": bind_line(spec, home),
         "announce": home.announce or home.address,
         "port": home.ports["client"],
         "tls": tls_values(spec, home),
-        "protected": spec.security.requires_login or is_loopback(home.address),
+        "protected": spec.security.requires_login or is_only_on_loopback(spec, home),
         "data": home.data,
         "pidfile": home.pidfile,
         "log": home.log,

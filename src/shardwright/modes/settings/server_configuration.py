@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from ipaddress import ip_address
 
-from shardwright.engines import Version, VersionRange, config_line, engine_of, table
+from shardwright.engines import Version, VersionRange, config_line, engine_of, quote, table
 from shardwright.model.auth_state import DEFAULT
 from shardwright.model.process import Home
 from shardwright.model.servers import Servers
@@ -15,6 +15,7 @@ from shardwright.rendering import render
 from shardwright.server import file_quoting, users
 from shardwright.server.modules import load_lines
 from shardwright.spec.model import ClusterSpec, Mode
+from shardwright.spec.model.listeners import SOCKET_SETTINGS
 
 STOP_SECONDS = 900.0
 """Time limit to stop a server. Its last snapshot takes minutes if it has much data."""
@@ -63,7 +64,8 @@ def server_configuration(spec: ClusterSpec, servers: Servers, home: Home) -> str
         "cluster": spec.name,
         "slots": spec.mode.sharded,
         "standalone": spec.mode is Mode.STANDALONE,
-        "address": home.address,
+        "bind": bind_line(spec, home),
+        "socket": _socket_settings(spec, home),
         "tls": tls_values(spec, home),
         "announce": home.announce or own_address,
         "hostname": home.hostname,
@@ -71,8 +73,7 @@ def server_configuration(spec: ClusterSpec, servers: Servers, home: Home) -> str
         "port": home.ports["client"],
         "bus_port": home.ports.get("bus", 0),
         "bus_offset": spec.bus_offset,
-        # Without a password, protected mode accepts only connections from the server's own host.
-        "protected": security.requires_login or is_loopback(home.address),
+        "protected": security.requires_login or is_only_on_loopback(spec, home),
         "data": home.data,
         "pidfile": home.pidfile,
         "log": spec.path_setting("logfile", home.ports["client"]) or home.log,
@@ -86,6 +87,22 @@ def server_configuration(spec: ClusterSpec, servers: Servers, home: Home) -> str
         "settings": tuple(dict((*servers.settings, *servers.defaults)).items()),
     }
     return render("server/node.conf.j2", values)
+
+
+def bind_line(spec: ClusterSpec, home: Home) -> str:
+    """The line `bind` of a server or a Sentinel."""
+    return " ".join(("bind", *map(quote, spec.listeners.words(home.address))))
+
+
+def is_only_on_loopback(spec: ClusterSpec, home: Home) -> bool:
+    """Whether protected mode can stay on without a password. It then accepts only connections from the same host."""
+    return is_loopback(home.address) and not spec.listeners.beyond_loopback
+
+
+def _socket_settings(spec: ClusterSpec, home: Home) -> list[tuple[str, str]]:
+    values = {name: spec.setting(name, "") for name in SOCKET_SETTINGS}
+    values["unixsocket"] = spec.path_setting("unixsocket", home.ports["client"])
+    return [(name, value) for name, value in values.items() if value]
 
 
 def tls_values(spec: ClusterSpec, home: Home) -> dict[str, object]:

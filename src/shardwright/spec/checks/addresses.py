@@ -11,6 +11,7 @@ from ipaddress import ip_address
 
 from shardwright.spec.checks.draft import Draft
 from shardwright.spec.inventory import is_ip
+from shardwright.spec.model import Transport
 from shardwright.spec.schema.document import HostSection
 from shardwright.spec.values import names
 
@@ -98,13 +99,30 @@ def _all(draft: Draft) -> list[tuple[int, str, str]]:
 
 
 def _loopback(draft: Draft) -> None:
-    wanted = f'an address that the other hosts reach; loopback only where every host has  connect: "{names.LOCAL}"'
+    wanted = f'an address that the other hosts reach; loopback only on one host, by ssh or  connect: "{names.LOCAL}"'
+    is_alone = len(draft.hosts) == 1 and not draft.hosts[0][1].announce
     for index, field, address in _all(draft):
         if not ip_address(address).is_loopback:
             continue
-        named = (index, field) in draft.dns_names
+        named = draft.dns_names.get((index, field), "localhost") != "localhost"
+        if is_alone and not named:
+            _way_to_loopback(draft, index, address)
+            continue
         hint = "look for the name in /etc/hosts of this machine; or write the IP address" if named else ""
         draft.refuse("address-loopback", ("hosts", index, field), shown(draft, index, field, address), wanted, hint)
+
+
+def _way_to_loopback(draft: Draft, index: int, address: str) -> None:
+    """Without a way to the host, a run would work on this machine, and send the password to whatever listens here."""
+    assert isinstance(draft.document.data, dict)
+    steps = []
+    if not draft.document.data["hosts"][index].get("connect"):
+        steps.append(f'give the host  connect: ITS-NAME  for ssh (for this machine, only  connect: "{names.LOCAL}")')
+    if draft.sections.get("transport") == Transport.DIRECT:
+        steps.append("add  transport: ssh  at the top level")
+    if steps:
+        found, wanted = f"{address}, which leads to this machine", "a way to the loopback address of that host"
+        draft.refuse("address-loopback", ("hosts", index, "address"), found, wanted, ", and ".join(steps))
 
 
 def _placeholders(draft: Draft) -> None:

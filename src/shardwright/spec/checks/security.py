@@ -21,6 +21,7 @@ from shardwright.model.auth_state import DEFAULT
 from shardwright.model.secret import Secret
 from shardwright.spec.checks.draft import Draft
 from shardwright.spec.checks.hosts import ssh_of
+from shardwright.spec.checks.listeners import listeners_of
 from shardwright.spec.local_files import password_command
 from shardwright.spec.local_files.file_access import absence, is_readable_file
 from shardwright.spec.local_files.regular_files import decoded, read_regular
@@ -149,6 +150,7 @@ def _whether(draft: Draft, section: SecuritySection) -> None:
     users = draft.sections.get("users") or {}  # `checks.users` checks these
     given = is_given(section.password) or bool(users)
     loopback = bool(draft.hosts) and all(ipaddress.ip_address(h.address).is_loopback for _, h in draft.hosts)
+    loopback = loopback and not listeners_of(draft).beyond_loopback
     if is_given(section.password) and section.open:
         draft.refuse("password-and-open", ("security", "open"), "a password and open: true", "one of them")
     elif users and section.open and (hint := _open_with_users(draft, users)):

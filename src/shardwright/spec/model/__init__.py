@@ -20,6 +20,7 @@ from shardwright.model.server_modules import Module
 from shardwright.spec.model.backup_schedule import BackupSchedule
 from shardwright.spec.model.expose import Expose
 from shardwright.spec.model.firewall import FirewallSpec
+from shardwright.spec.model.listeners import Listeners
 from shardwright.spec.model.mounts import MountSpec
 from shardwright.spec.model.policies import DEFAULT_IDS, NetworkRules, Patch, pod_security
 from shardwright.spec.model.repository import Repository
@@ -149,6 +150,11 @@ class HostSpec:
     """The IP address that a NAT translates to `address`; empty if the host is not behind NAT."""
     dns_names: tuple[tuple[str, str], ...] = ()
     """The DNS names that were given for `address` and `announce`, each with its IP address."""
+
+    @property
+    def is_remote_loopback(self) -> bool:
+        """Whether it is another machine whose servers are on loopback. Its address then does not identify it."""
+        return self.connect != "@local" and (self.announced == "::1" or self.announced.startswith("127."))
 
     @property
     def announced(self) -> str:
@@ -527,6 +533,11 @@ class ClusterSpec:
         """Whether the user's certificates may lack the hosts' addresses, because clients are sent to hostnames."""
         named = self.setting("cluster-preferred-endpoint-type", "").lower() == "hostname"
         return self.tls is not None and bool(self.tls.ca) and self.mode.sharded and named
+
+    @property
+    def listeners(self) -> Listeners:
+        """The addresses of the setting `bind`."""
+        return Listeners.parse(self.setting("bind", ""))
 
     @property
     def needs_client_usage(self) -> bool:

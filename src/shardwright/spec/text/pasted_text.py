@@ -41,6 +41,7 @@ _TEMPLATE = re.compile(r"\{\{|\{%")
 _DIRECTIVE = re.compile(r" +[a-z][a-z0-9-]* +[^:]*")
 AS_FIELDS = "redis.conf's lines need a colon here, each on a line of its own:  maxmemory: 1gb"
 REPEATED = {
+    "bind": "[127.0.0.1, 10.0.0.1]",
     "client-output-buffer-limit": "[normal 0 0 0, replica 256mb 64mb 60]",
     "save": "[3600 1, 300 100]",
 }

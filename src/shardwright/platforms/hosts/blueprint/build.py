@@ -13,7 +13,7 @@ from pathlib import PurePosixPath
 from shardwright.errors import Problem, SpecError
 from shardwright.model.certificates import Certificates
 from shardwright.model.endpoint import Endpoint
-from shardwright.model.process import Home, Needs, Process, server_of
+from shardwright.model.process import SERVER, Home, Needs, Process, server_of
 from shardwright.model.seat import Seat
 from shardwright.platforms.hosts.blueprint import named_paths, service_files
 from shardwright.platforms.hosts.blueprint.model import (
@@ -105,6 +105,8 @@ def blueprint(
         ca=site.paths.ca if certificates is not None else "",
         layout=site.layout,
         modules=spec.modules,
+        listeners=spec.listeners.on(site.host.address),
+        socket_group=spec.setting("unixsocketgroup", ""),
         announce=site.host.announce,
         needs=needs,
         named_paths=named_paths.named_paths(site),
@@ -185,6 +187,7 @@ def _running(
         process=process.name,
         clients=_client_ports(site.spec, port, ports.get("tls", 0)),
         reloads=process.reloads(home) if process.reloads is not None else None,
+        socket=site.spec.path_setting("unixsocket", port) if process.name == SERVER else "",
     )
     return Running(process, home, instance)
 

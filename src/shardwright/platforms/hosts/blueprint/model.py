@@ -14,6 +14,7 @@ from shardwright.model.seat import Seat
 from shardwright.model.server_modules import Module
 from shardwright.platforms.hosts.firewall.rules import Rules
 from shardwright.spec.model import ServiceManager
+from shardwright.spec.model.listeners import Listener
 from shardwright.spec.model.repository import Repository
 
 
@@ -153,6 +154,7 @@ class Instance:
             started with.
         clients: all ports for clients; empty if the port of `endpoint` is the only one.
         reloads: None if only a restart gives it a new configuration.
+        socket: the path of its Unix socket; empty if it has none.
     """
 
     seat: Seat
@@ -166,6 +168,7 @@ class Instance:
     process: str = SERVER
     clients: tuple[int, ...] = ()
     reloads: Reloads | None = None
+    socket: str = ""
 
     @property
     def name(self) -> str:
@@ -203,6 +206,8 @@ class Blueprint:
         ca: file of the CAs that the servers trust; empty without TLS.
         layout: fields of `cluster.yml` that can't change while a server runs, with their values.
         firewall: who may reach the ports; None if `cluster.yml` leaves that to the user.
+        listeners: the addresses on which servers and Sentinels listen; see `Listeners.on`.
+        socket_group: the group of the servers' Unix sockets; empty for that of `user`.
         announce: the address by which others know the host, if it is behind NAT. Instances have its own address.
         needs: what the servers need, also if this host has none.
         paths_script: prepares `named_paths` before each start. It exists only if there are any.
@@ -226,6 +231,8 @@ class Blueprint:
     layout: tuple[tuple[str, str], ...] = ()
     firewall: Rules | None = None
     modules: tuple[Module, ...] = ()
+    listeners: tuple[Listener, ...] = ()
+    socket_group: str = ""
     announce: str = ""
     needs: Needs = field(default_factory=Needs)
     named_paths: tuple[NamedPath, ...] = ()

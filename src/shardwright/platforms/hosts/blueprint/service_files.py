@@ -140,6 +140,9 @@ def _systemd(site: HostValues, process: Process, sentinel_services: str) -> File
     values |= {"config_name": name, "sentinel_services": sentinel_services}
     values |= {"unit": _unit(site.spec.name, process.name), "pins_threads": _pins_threads(site, process)}
     values |= {"module_paths": _module_paths(site) if process.name == SERVER else ()}
+    # In a user namespace, the socket's group would have no ID.
+    socket_group = site.spec.setting("unixsocketgroup", "") if process.name == SERVER else ""
+    values |= {"socket_group": socket_group, "user_namespaces": site.user_namespaces and not socket_group}
     return _file(site, path, "systemd/node@.service.j2", values)
 
 

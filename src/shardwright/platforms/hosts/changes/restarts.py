@@ -31,6 +31,7 @@ from shardwright.platforms.hosts.changes.plan import (
 from shardwright.platforms.hosts.changes.service_commands import RESTART_SECONDS
 from shardwright.platforms.hosts.state import host_questions
 from shardwright.platforms.hosts.state.data_directories import DELETED
+from shardwright.platforms.hosts.state.listeners import has_other_addresses, lacks_socket
 from shardwright.platforms.hosts.state.memory_rooms import memory_rooms
 from shardwright.platforms.hosts.state.model import HostState
 from shardwright.platforms.hosts.state.running_instances import is_running, server_process
@@ -66,7 +67,7 @@ def _start(instance: Instance, blueprint: Blueprint, state: HostState, rooms: Se
         named=frozenset(dict(state.named).get(instance.name, ())),
         memory=state.available_kib * 1024,
         coming=state.engine,
-        reason="; ".join(_module_reasons(instance, content, state)),
+        reason="; ".join((*_module_reasons(instance, content, state), *_listener_reasons(instance, blueprint, state))),
         storage_loss=_storage_loss(instance, blueprint, state) if instance in blueprint.servers else "",
         fork_room=min((room.for_forks for room in rooms), default=None),
     )
@@ -87,6 +88,15 @@ def _module_reasons(instance: Instance, content: str, state: HostState) -> Itera
     yield from (f"its module {path} was replaced" for name, path in state.replaced_modules if name == instance.name)
     dropped = {*dict(state.directives).get(instance.name, ())} - values_of(content).keys()
     yield from (f"{name} returns to its default" for name in sorted(dropped) if is_module_setting(name))
+
+
+def _listener_reasons(instance: Instance, blueprint: Blueprint, state: HostState) -> Iterator[str]:
+    """Servers tell their addresses, but Sentinels don't. And no server notices that its socket is gone."""
+    if lacks_socket(instance, state):
+        yield f"its socket {instance.socket} is missing"
+    is_sentinel = instance not in blueprint.servers
+    if is_sentinel and config_changed(instance, blueprint, state) and has_other_addresses(instance, blueprint, state):
+        yield "its file has another bind"
 
 
 def instances_at(blueprint: Blueprint, nodes: Collection[Seat]) -> tuple[Instance, ...]:

@@ -110,7 +110,7 @@ def _secret(login: Login | None) -> str:
 def _own_place(blueprint: Blueprint, server: Instance, port: str) -> tuple[str, str]:
     """Where the server listens. Behind NAT, its host may not reach the address that peers use."""
     values = values_of(next(file.content for file in blueprint.files if file.path == server.config))
-    return values["bind"], values[port]
+    return server.endpoint.host, values[port]
 
 
 def _servers(host: HostInspection, switch: BusSwitch, places: Mapping[Seat, Endpoint]) -> str:

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 from dataclasses import dataclass
-from ipaddress import ip_address
 
 from shardwright.model.placement import NeededPorts
 from shardwright.platforms.hosts.blueprint.model import Blueprint, File, Instance
@@ -73,7 +72,7 @@ def rules_of(spec: ClusterSpec, blueprint: Blueprint) -> Rules | None:
 
 def needed_ports(spec: ClusterSpec, blueprint: Blueprint) -> tuple[NeededPorts, ...]:
     """The ports that users must open themselves; empty if the deploy does that, or if no other host can connect."""
-    if spec.firewall is not None or ip_address(blueprint.instances[0].endpoint.host).is_loopback:
+    if spec.firewall is not None or all(listener.ip.is_loopback for listener in blueprint.listeners):
         return ()
     control = ", this machine" if spec.transport is Transport.DIRECT else ""
     sources = {

@@ -689,7 +689,7 @@ main() { # <part>...
 }
 
 case $1 in
-  main) main base engine user paths instances trust nodes services kernel mounts disks selinux listeners processes starters ;;
+  main) main base engine user paths instances trust nodes services kernel mounts disks selinux listeners processes starters ${SW_SOCKETS:+sockets} ;;
   together)
     shift
     together "$@"

@@ -53,6 +53,7 @@ def look_script(blueprints: Iterable[Blueprint]) -> str:
         "saved_data.sh",
         "left_data.sh",
         "named_paths.sh",
+        "sockets.sh",
         "gather.sh",
     )
     gather = shlex.quote("".join(map(script_text, names)))
@@ -120,6 +121,8 @@ def _questions(blueprints: tuple[Blueprint, ...]) -> dict[str, str]:
         "SW_NODES": " ".join(str(i.endpoint.port) for i in first.instances),
         "SW_UNITS": " ".join(dict.fromkeys(units)),
         "SW_PORTS": " ".join(f"{port:04X}" for port in sorted(ports)),
+        "SW_SOCKETS": _lines(server.socket for server in first.servers),
+        "SW_SOCKET_GROUP": first.socket_group,
         "SW_CA": first.ca,
         "SW_MODULES": " ".join(module.path for module in first.modules),
         "SW_PACKAGED_MODULES": IN_PACKAGES,

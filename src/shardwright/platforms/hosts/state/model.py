@@ -324,6 +324,8 @@ class HostState:
         layout: instance, field and value for each field of `Blueprint.layout` that its server was last started with.
         eviction_limits: (instance without a configuration, the `eviction_limit` that `remove` has noted beside its data).
         logins: (instance, the sha256 of the lines of its configuration file that say who may log in).
+        socket_files: (path, IDs of the processes that listen there) for each Unix socket of the blueprint that exists.
+        socket_group: ``exists`` if the host has their group, ``member`` if the servers' user is in it; else empty.
         config_lines: (instance, a line of its configuration file). Lines with secrets have only their directive.
         named: by instance, the directives that its earlier configurations contained.
         listeners: (port, process ID) of each process that occupies a port of the blueprint; the ID is None if we can't
@@ -419,6 +421,8 @@ class HostState:
     layout: tuple[tuple[str, str, str], ...] = ()
     eviction_limits: tuple[tuple[str, int], ...] = ()
     logins: tuple[tuple[str, str], ...] = field(default=(), repr=False)
+    socket_files: tuple[tuple[str, tuple[int, ...]], ...] = ()
+    socket_group: str = ""
     config_lines: tuple[tuple[str, str], ...] = ()
     named: tuple[tuple[str, tuple[str, ...]], ...] = ()
     kernel: tuple[tuple[str, KernelState], ...] = ()

@@ -170,6 +170,8 @@ class _Reader:
                 (r[0], int(r[1])) for r in self.all("evicts-from") if re.fullmatch("[0-9]{1,20}", r[1])
             ),
             logins=tuple((r[0], r[1].partition(" ")[0]) for r in self.all("logins")),
+            socket_files=tuple((r[0], tuple(map(_number, r[1].split()))) for r in self.all("socket-file")),
+            socket_group=self.one("socket-group")[0],
             config_lines=tuple((r[0], r[1]) for r in self.all("config-line")),
             named=tuple((r[0], tuple(r[1].split())) for r in self.all("named")),
             kernel=tuple(

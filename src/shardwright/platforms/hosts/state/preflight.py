@@ -27,6 +27,7 @@ from shardwright.platforms.hosts.state.data_directories import (
 from shardwright.platforms.hosts.state.engine_program import engine_program_refusals
 from shardwright.platforms.hosts.state.host_questions import OPENSSL
 from shardwright.platforms.hosts.state.host_warnings import file_limit_warning
+from shardwright.platforms.hosts.state.listeners import listener_refusals
 from shardwright.platforms.hosts.state.marks import marked_host
 from shardwright.platforms.hosts.state.model import HostState
 from shardwright.platforms.hosts.state.module_files import module_refusals
@@ -72,6 +73,7 @@ def refusals(spec: ClusterSpec, host: HostSpec, blueprint: Blueprint, state: Hos
         *program_refusals(who, blueprint, state),
         *module_refusals(who, blueprint, state),
         *_address(who, blueprint, state),
+        *listener_refusals(who, blueprint, state),
         *_files(who, spec, blueprint, state),
         *_paths(who, blueprint, state),
         *named_path_refusals(who, blueprint, state),

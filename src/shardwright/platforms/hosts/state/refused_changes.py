@@ -143,16 +143,20 @@ def _address(who: str, blueprint: Blueprint, instance: Instance, state: HostStat
     port, wanted = instance.endpoint.port, instance.endpoint.host
     pid = server_process(instance, state, blueprint.manager)
     heard = [address for held, address in state.addresses if held == (port, pid)]
-    if (
-        pid is None
-        or not heard
-        or any(ip_address(a) == ip_address(wanted) or ip_address(a).is_unspecified for a in heard)
-    ):
+    if pid is None or not heard:
         return
+    found = f"listens on {', '.join(heard)}"
+    if any(ip_address(a) == ip_address(wanted) or ip_address(a).is_unspecified for a in heard):
+        # With `bind`, it may listen on the new address already. But its peers know it by the old one.
+        announced = dict(state.announces).get(instance.name)
+        has_moved = heard != [wanted] and announced in state.own and announced not in (wanted, blueprint.announce)
+        if blueprint.needs.alone or not has_moved:
+            return
+        found = f"announces {announced}"
     stop = _stop(blueprint, instance, pid)
     yield PlanError(
         "address-changed",
-        f"{who}: {instance.name} (pid {pid}) runs and listens on {', '.join(heard)}, and cluster.yml now wants {wanted}: "
+        f"{who}: {instance.name} (pid {pid}) runs and {found}, and cluster.yml now wants {wanted}: "
         "it uses the new address only after a restart",
         hint=f"put the address in cluster.yml back; if the host really has a new address, stop its servers first ({stop}), "
         "host by host, and deploy: the others learn the new address from it",

@@ -22,7 +22,7 @@ SERVERS = SYSTEM | {"instances", "services", "listeners", "processes"}
 """The parts that show which servers are set up, and which run."""
 STORAGE = frozenset({"paths", "instances", "mounts", "disks"})
 """The parts that stand still if a file system hangs."""
-DEPLOYMENT = SERVERS | STORAGE | {"engine", "user", "trust", "nodes"}
+DEPLOYMENT = SERVERS | STORAGE | {"engine", "user", "trust", "nodes", "sockets"}
 """The parts that changes are planned by. If another one is missing, that is a warning."""
 
 

@@ -1,0 +1,122 @@
+"""Loopback over ssh, wildcards and sockets on a host with systemd. Judged by clients on the host, and beside it."""
+
+import pytest
+import redis
+from tests.kit.hints.advice import advised
+from tests.kit.projects.ansible_runs import Played
+from tests.kit.projects.environments import CANARY, client
+from tests.kit.waiting import wait_for
+
+pytestmark = [pytest.mark.lab, pytest.mark.long, pytest.mark.timeout(1500)]
+
+CONSENT = ("--allow", "restarts-without-replica")
+PASSWORD = "security: {password: {env: SHARDWRIGHT_PASSWORD}}"
+ALONE = "mode: standalone\ntransport: ssh"
+SOCKET = "/run/app/cache.sock"
+GET = r"""use IO::Socket::UNIX; $s = IO::Socket::UNIX->new(Peer => $ARGV[0]) or print($!), exit;
+print $s "GET greeting\r\n"; <$s>; print scalar <$s>"""
+
+
+class Project(Played):
+    def __init__(self, directory, host):
+        super().__init__(directory, "")
+        self.host = host
+
+    def describe(self, *lines, address="127.0.0.1", instances=1):
+        host = self.host
+        self.write(
+            f"name: app\nengine: bundled\nssh: {{user: deploy, key: {host.ssh_key}, known_hosts: {host.known_hosts}}}\n"
+            f"hosts: [{{name: h1, address: {address}, connect: {host.address}, instances: {instances}}}]\n"
+            + "\n".join(lines)
+        )
+
+    def succeeds(self, verb, *words):
+        done = self.shardwright(*verb.split(), ".", *words)
+        assert done.code == 0, done
+        return done.out
+
+    def shell(self, line):
+        return self.host.exec(["sh", "-c", line]).stdout.strip()
+
+    def greeting_for(self, user, path=SOCKET):
+        return self.host.exec(["runuser", "-u", user, "--", "perl", "-e", GET, path]).stdout.strip()
+
+
+@pytest.fixture
+def project(lab, tmp_path):
+    return Project(tmp_path, lab.fresh(1)[0])
+
+
+def test_a_socket_serves_its_group_also_after_a_reboot(project, lab):
+    project.describe(ALONE)
+    assert (done := project.run()).code == 0, done
+    project.succeeds("cli", "set", "greeting", "hello")
+    with pytest.raises(redis.ConnectionError):
+        client(project.host.address, 6379).ping()
+
+    project.describe(ALONE, f"settings: {{unixsocket: {SOCKET}, unixsocketperm: 660, unixsocketgroup: web}}")
+    refused = project.shardwright("deploy", ".", *CONSENT)
+    project.shell(advised("socket-group-unusable", refused.out + refused.err, "sudo groupadd"))
+    project.shell("useradd -G web shop")
+    assert (done := project.play("-e", "shardwright_allow=restarts-without-replica")).code == 0, done
+    assert project.greeting_for("shop") == "hello"
+    assert project.greeting_for("nobody") == "Permission denied"
+    assert (done := project.run()).changed_nothing, done
+
+    lab.restart(project.host)
+    wait_for(lambda: project.greeting_for("shop") == "hello", limit=120)
+
+    # The manual's way for Redis, which has no unixsocketgroup.
+    project.shell("install -d -o shardwright -g web -m 2750 /var/lib/cache-socket")
+    for path, mode in (("/var/lib/cache-socket/s", 660), ("/tmp/cache.sock", 666)):
+        project.describe(ALONE, f"settings: {{unixsocket: {path}, unixsocketperm: {mode}}}")
+        project.succeeds("deploy", *CONSENT)
+        assert project.greeting_for("shop", path) == "hello"
+    assert project.greeting_for("shop") == "No such file or directory"
+
+
+def test_the_verbs_reach_a_server_on_loopback(project):
+    project.describe(ALONE, "tls: true", PASSWORD, "settings: {bind: '127.0.0.1 -::1'}")
+    project.succeeds("plan")
+    project.succeeds("deploy")
+    project.succeeds("cli", "set", "greeting", "hello")
+    for verb in ("status", "verify", "apply", "logs", "connect", "prune", "storage check"):
+        project.succeeds(verb)
+    project.succeeds("drift", "--hosts")
+    project.succeeds("restart", *CONSENT)
+    project.succeeds("stop", "--allow", "stops-servers")
+    project.succeeds("start")
+    project.succeeds("backup", "--to", "sets")
+    project.succeeds("cli", "del", "greeting")
+    project.succeeds("import", "--from", str(next(project.directory.glob("sets/**/*.rdb"))))
+    assert "hello" in project.succeeds("cli", "get", "greeting")
+    project.succeeds("remove", "--allow", "stops-servers", "--data", "delete_data=app")
+    project.succeeds("restore", "--from", "sets")
+    project.succeeds("reboot", *CONSENT)
+    assert "hello" in project.succeeds("cli", "get", "greeting")
+
+
+@pytest.mark.parametrize("mode", ["shards: 1", "mode: sentinel"])
+def test_with_a_wildcard_a_primary_still_hands_over_and_returns(project, mode):
+    address = project.host.address
+    fields = (mode, "replicas: 1\nspread: none", PASSWORD)
+    project.describe(*fields, address=address, instances=2)
+    project.succeeds("deploy")
+    project.describe(*fields, "settings: {bind: '* -::*'}", address=address, instances=2)
+    project.succeeds("deploy")
+    project.succeeds("drift", "--hosts")
+
+    network, _, last = address.rpartition(".")
+    second = f"{network}.{int(last) + 100}"
+    project.shell(f"ip address add {second}/32 dev lo")
+    servers = {port: redis.Redis(second, port, password=CANARY, socket_timeout=30) for port in (6379, 6380)}
+    primary, replica = sorted(servers, key=lambda port: servers[port].info()["role"])
+    servers[primary].set("greeting", "hello")
+    project.shell(f"systemctl restart shardwright-app@{primary}")
+    wait_for(lambda: servers[primary].info().get("master_link_status") == "up", limit=120)
+    assert servers[primary].info()["master_host"] == address
+    assert servers[replica].get("greeting") == b"hello"
+
+    project.describe(*fields, "settings: {bind: '* -::*'}", address=second, instances=2)
+    refused = project.shardwright("deploy", ".")
+    assert "[address-changed]" in refused.out + refused.err, refused
