@@ -15,6 +15,9 @@ from typing import Any
 
 from shardwright.engines.version import Version
 
+DISPENSABLE = ("debug", "flushall", "flushdb", "keys", "monitor", "save", "shutdown")
+"""Commands that people disable, and that shardwright, replicas and Sentinels can do without."""
+
 
 class Role(StrEnum):
     """The purpose of a user. A user with role `NONE` can't log in."""

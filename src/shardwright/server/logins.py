@@ -94,7 +94,7 @@ def accepted(found: users.Users, security: Security) -> AuthState:
     takes = {ours[h] for h in default.hashes if h in ours}
     if any(hash_of(secret) not in default.hashes for secret in security.default.all_previous):
         takes.discard(Credential.PREVIOUS)
-    if default.open and not security.open:  # otherwise there is nothing to close
+    if default.open and security.requires_login:  # otherwise there is nothing to close
         takes.add(Credential.NOTHING)
     return AuthState(
         frozenset(takes),

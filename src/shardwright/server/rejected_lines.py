@@ -26,7 +26,7 @@ def rejected_lines(spec: ClusterSpec, version: Version, who: str) -> Iterator[Pl
             if problem.code != UNCHECKED:
                 text = f"{who} does not accept the setting {name} {value}"
                 yield PlanError("engine-lacks-setting", text, hint=problem.hint)
-    for user in spec.security.users:
+    for user in (spec.security.default, *spec.security.others):
         for rule in engine_rules(product, user.rules, with_modules=bool(spec.modules)):
             for problem in check_rule(product, version, rule):
                 text = f"{who} does not accept the rule {rule} of {user.name}"

@@ -12,7 +12,7 @@ from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import replace
 
 from shardwright.engines import quote
-from shardwright.engines.acl_roles import Role, grants, names_databases, split_rules
+from shardwright.engines.acl_roles import DISPENSABLE, Role, grants, names_databases, split_rules
 from shardwright.model.auth_state import DEFAULT, MEMBER_PREFIX
 from shardwright.model.secret import Secret
 from shardwright.model.wire import Command
@@ -50,7 +50,18 @@ def to_limit(found: Users, security: Security) -> frozenset[str]:
         _exceeds(default, wanted) or (wanted.enabled and not (default.active and _has_rules(default, wanted)))
     ):
         names.add(DEFAULT)
+    # With other users, `to_set` gives the commands back.
+    if not is_limited(security) and not security.others and _has_denials(default, wanted):
+        names.add(DEFAULT)
     return frozenset(names)
+
+
+def _has_denials(found: User, wanted: UserSpec) -> bool:
+    """Whether the user lacks only commands that an earlier `cluster.yml` may have disabled."""
+    patterns, commands = grants(found.rules)
+    wanted_patterns, wanted_commands = grants(" ".join(wanted.rules))
+    missing = wanted_commands - commands
+    return patterns == wanted_patterns and bool(missing) and missing.issubset(DISPENSABLE)
 
 
 def unnamed_passwords(found: Users, security: Security) -> frozenset[str]:
@@ -61,7 +72,7 @@ def unnamed_passwords(found: Users, security: Security) -> frozenset[str]:
 
 def is_limited(security: Security) -> bool:
     """Return whether `cluster.yml` limits what the user `default` may do."""
-    return any(user.name == DEFAULT for user in security.users)
+    return bool(security.denials) or any(user.name == DEFAULT for user in security.users)
 
 
 def set_commands(security: Security, names: Collection[str]) -> tuple[Command, ...]:
@@ -100,7 +111,7 @@ def retire_command(user: UserSpec) -> Command:
 def lines(security: Security) -> Iterator[str]:
     """Return the `user` lines of a server's configuration. `default` has none if ``requirepass`` is enough."""
     if is_limited(security) or security.default.all_previous:
-        yield _line(security.default, is_open=security.open)
+        yield _line(security.default, is_open=security.open or not security.closed)
     yield from map(_line, (*security.others, *security.member_users))
 
 

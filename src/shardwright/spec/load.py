@@ -16,6 +16,7 @@ from shardwright.errors import Problem, SpecError
 from shardwright.model.secret import Secret
 from shardwright.spec.checks import (
     addresses,
+    disabled_commands,
     engine_source,
     firewall,
     kubernetes,
@@ -143,6 +144,7 @@ def loads(
         listeners.settle(made)
         engine_source.settle(made)
         reserved_settings.settle(made)
+        disabled_commands.settle(made)
         host_checks.check(made)
         engine_source.check(made)
         made.sections["repository"] = repository_of(made)
@@ -206,6 +208,7 @@ def _spec(made: Draft, secrets: Mapping[str, Secret], named: tuple[UserSpec, ...
             named,
             identity=_identity(at["name"], mode, pods),
             has_sentinels=mode is Mode.SENTINEL,
+            denials=made.denials,
         ),
         service_manager=ServiceManager(at["service_manager"]),
         transport=Transport(at["transport"]),

@@ -8,6 +8,7 @@ from pathlib import Path
 
 import pytest
 from redis.crc import key_slot
+from redis.exceptions import NoPermissionError
 from tests.kit.loopback.clusters import Lab, assert_kept, assert_proved, fill, lab, laid_out, nodes_of, without_zones
 from tests.kit.simulation.refusals import keep_slots, refused, snapshot, with_short_timeout
 from tests.kit.waiting import wait_for
@@ -30,7 +31,11 @@ def test_a_node_with_keys_is_refused_and_emptied_only_by_consent(tmp_path: Path)
         assert {k: made[4].get(k) for k in pairs} == pairs
         with pytest.raises(PlanError):
             made.converge(allowed=["leaves-other-cluster"])
+        made[4].execute_command("ACL", "SETUSER", "default", "-flushall")  # as rename-command does
         made.converge(allowed=["resets-nonempty-node"])
+        with pytest.raises(NoPermissionError):
+            made[4].flushall()
+        made[4].execute_command("ACL", "SETUSER", "default", "+@all")
         assert_proved(made)
         assert made[4].dbsize() == 0
 

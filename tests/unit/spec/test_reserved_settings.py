@@ -81,6 +81,10 @@ def test_a_directive_sets_its_field(directives, fields):
         ("settings: {port: 6379}\ntls: true", "setting-owned"),
         ("settings: {cluster-enabled: yes}", "setting-owned"),
         ("settings: {protected-mode: yes}\nsecurity: {open: true}", "setting-owned"),
+        ("settings: {rename-command: KEYS hidden}", "setting-owned"),
+        ("settings: {rename-command: CONFIG ''}", "setting-owned"),
+        ("settings: {rename-command: DEL ''}", "setting-owned"),
+        ("settings: {rename-command: FLUSHAL ''}", "setting-value"),
         ("settings: {save: 900}", "setting-value"),
         ("settings: {appendonly: maybe}", "setting-value"),
         ("settings: {tls-protocols: TLSv1.1}\ntls: true", "setting-value"),
@@ -96,3 +100,14 @@ def test_a_single_server_ignores_the_settings_of_a_cluster():
     spec, warnings = loads(SINGLE + "settings: {cluster-node-timeout: 5000}")
     assert spec.settings == ()
     assert [warning.code for warning in warnings] == ["setting-ignored"]
+
+
+@pytest.mark.parametrize(
+    ("default", "warned"),
+    [("role: readonly", True), ("role: app, keys: ['a:*']", True), ("role: app", False), ("role: none", False)],
+)
+def test_a_default_user_that_could_not_replay_transactions_gets_a_warning(default, warned):
+    others = "a: {role: operator, password: {env: A}}, b: {role: replication, password: {env: B}}"
+    text = SINGLE + f"security: {{password: {{env: C}}}}\nusers: {{default: {{{default}}}, {others}}}"
+    codes = [warning.code for warning in loads(text, passwords=False)[1]]
+    assert ("default-limits-replay" in codes) is warned

@@ -31,10 +31,10 @@ from shardwright.model.progress import PhaseProgress
 from shardwright.model.report import Finding, Severity
 from shardwright.model.shard_state import ShardState
 from shardwright.model.slots import SlotSet, slot_of
+from shardwright.modes.cluster.control.flush import flush_commands
 from shardwright.modes.cluster.control.restore.refill import Refill, RefillRunner, plan_refill
 from shardwright.modes.cluster.mode import ClusterMode
 from shardwright.modes.run_context import RunContext
-from shardwright.server.commands import FLUSH_ALL
 
 
 @dataclass
@@ -106,7 +106,7 @@ class LostKeys(Job[Step]):
         """Replace the keys of the new primaries, and prove the result."""
         session, context, source, shards = self.session, self.context, self.source, self._refill.shards
         for shard in shards:
-            ask(context.transport, shard.primary, FLUSH_ALL)
+            ask(context.transport, shard.primary, *flush_commands(context.transport, shard.primary))
         writers = [HiddenKeyWriter(shard, context.transport, check=self._require_no_losses) for shard in shards]
         for snapshot in snapshots_for(source, shards):
             with restore.loaded(session, source, snapshot, keep_local_engine(session), context) as reader:

@@ -43,6 +43,7 @@ _COMMANDS = frozenset(
 
 def sentinel_security(security: Security) -> Security:
     """The users and passwords that Sentinels get."""
+    security = replace(security, denials=())
     return replace(security, users=tuple(replace(u, rules=_RULES.get(u.role, CLIENT_RULES)) for u in security.users))
 
 

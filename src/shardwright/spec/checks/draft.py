@@ -161,6 +161,7 @@ class Draft:
     """`sections` holds the valid top-level fields except hosts; `hosts` holds the valid hosts with their index.
 
     `read_secret` returns the fields of the Kubernetes Secret with a name; none if it does not exist.
+    `denials` are the ACL rules that stand for ``rename-command``.
     `sudo_passwords` has the password of each source, by the JSON of that source.
     `inventory_names` has the name of each host, if the hosts come from an inventory.
     `counted_by_inventory` has the names of those whose `instances` or `ports` the inventory sets.
@@ -180,6 +181,7 @@ class Draft:
     counted_by_inventory: tuple[str, ...] = ()
     group_addresses: dict[str, list[str]] = field(default_factory=dict)
     dns_names: dict[tuple[int, str], str] = field(default_factory=dict)
+    denials: tuple[str, ...] = ()
     sudo_passwords: dict[str, Secret | None] = field(default_factory=dict)
 
     def get(self, name: str, kind: type[S]) -> S | None:

@@ -9,20 +9,23 @@ import re
 from collections.abc import Mapping
 
 from shardwright.engines import Role, VersionRange, engine_of
-from shardwright.engines.acl_roles import acl_rules, split_rules
+from shardwright.engines.acl_roles import acl_rules, allowed, grants, split_rules
 from shardwright.engines.rules import UNCHECKED, check_rule, engine_rules
 from shardwright.model.auth_state import DEFAULT
 from shardwright.model.secret import Secret
 from shardwright.spec.checks.draft import Draft
 from shardwright.spec.checks.security import FIELDS, is_given, passwords, read_hashes
 from shardwright.spec.model import UserSpec
-from shardwright.spec.schema.document import EngineSection
+from shardwright.spec.schema.document import EngineSection, PersistenceSection
 from shardwright.spec.schema.security import SecuritySection, UserSection
 from shardwright.spec.values.names import quoted
 
 LINKS = "+replconf"
 """A replica that logged in as `default` keeps reporting its offset with REPLCONF. Without this right, limiting
 `default` would break its link."""
+REPLAY = ("~*", "+@all", "-@admin")
+"""Many engines replay the transactions of an append-only file with the rights of `default`, and skip what it may not do
+(https://github.com/valkey-io/valkey/issues/3983). So it keeps these while it is off, and nobody can log in as it."""
 _NAME = re.compile(r"[A-Za-z0-9][A-Za-z0-9._@-]{0,63}")
 
 
@@ -43,6 +46,7 @@ def check(draft: Draft, env: Mapping[str, str] | None, default: Mapping[str, Sec
             name for name, section in sections.items() if is_given(section.password) or not is_given(section.hashes)
         }
         _ways_in(draft, {user.name: user.role for user in users if user.name in known}, "password" in default)
+        _replay(draft, users)
     return users
 
 
@@ -72,10 +76,13 @@ def _user(draft: Draft, name: str, section: UserSection, env: Mapping[str, str] 
     if engine is not None:
         _rules(draft, name, section, product, VersionRange.parse(engine.version))
     links = (LINKS,) if name == DEFAULT and role is not Role.NONE else ()
-    further = (*section.rules, *links)
+    is_client = name == DEFAULT or role in (Role.APP, Role.READONLY)
+    further = (*section.rules, *(draft.denials if is_client else ()), *links)
     rules = acl_rules(role, product, section.keys, section.channels, further)
     if section.acl:
         rules = (*split_rules(section.acl), *further)
+    if name == DEFAULT and role is Role.NONE:
+        rules = REPLAY
     hashes = read_hashes(draft, section.hashes, ("users", name, "hashes"), env)
     return UserSpec(
         name,
@@ -117,6 +124,19 @@ def _apart(draft: Draft, users: tuple[UserSpec, ...], default: Mapping[str, Secr
             found = f"the same password as {owners[user.password]}"
             draft.refuse("user-password-shared", ("users", user.name, "password"), found, "a password of its own")
         owners.setdefault(user.password, f"users.{user.name}.password")
+
+
+def _replay(draft: Draft, users: tuple[UserSpec, ...]) -> None:
+    """Warns if `default` is on, and lacks the rights to replay ordinary writes: see `REPLAY`."""
+    default = next((user for user in users if user.name == DEFAULT), None)
+    persistence = draft.get("persistence", PersistenceSection)
+    if default is None or persistence is None or not persistence.aof:
+        return
+    patterns, commands = grants(" ".join(default.rules))
+    if "~*" not in patterns or not allowed(["+@write", "-@dangerous"]) <= commands:
+        found = "default may not make all writes, so a restart can lose those of transactions and scripts"
+        hint = "give its clients a user of their own, and write  default: {role: none}"
+        draft.warn("default-limits-replay", ("users", DEFAULT), found, "all keys and writes, or role none", hint)
 
 
 def _ways_in(draft: Draft, roles: Mapping[str, Role], has_default: bool) -> None:

@@ -239,6 +239,7 @@ class Security:
     or the user is switched off. Servers accept `previous` as well, and reject `retired`; running servers may still know
     only one of these. `users` are the users in `cluster.yml`; `default` is among them only if its rights are limited.
     `identity` tells this deployment from all others that its members can reach; empty if nothing does.
+    `denials` are the rules for disabled commands, such as ``-keys``. `default` has them even if it is not in `users`.
     """
 
     password: Secret | None = None
@@ -250,12 +251,13 @@ class Security:
     also_retired: tuple[Secret, ...] = ()
     identity: str = ""
     has_sentinels: bool = False
+    denials: tuple[str, ...] = ()
 
     @property
     def default(self) -> UserSpec:
         """The user of clients that log in without a user name."""
         named = next((user for user in self.users if user.name == DEFAULT), None)
-        named = named or UserSpec(DEFAULT, Role.OPERATOR, rules=("~*", "&*", "+@all"))
+        named = named or UserSpec(DEFAULT, Role.OPERATOR, rules=("~*", "&*", "+@all", *self.denials))
         named = replace(named, also_valid=self.also_valid, also_retired=self.also_retired)
         return replace(named, password=self.password, previous=self.previous, retired=self.retired)
 
@@ -274,6 +276,11 @@ class Security:
     def closed(self) -> bool:
         """Whether servers have passwords. They reject clients without one, unless `open` is set beside `users`."""
         return self.password is not None or bool(self.users)
+
+    @property
+    def restricts(self) -> bool:
+        """Whether servers have passwords or disabled commands."""
+        return self.closed or bool(self.denials)
 
     @property
     def requires_login(self) -> bool:

@@ -43,6 +43,7 @@ AS_FIELDS = "redis.conf's lines need a colon here, each on a line of its own:  m
 REPEATED = {
     "bind": "[127.0.0.1, 10.0.0.1]",
     "client-output-buffer-limit": "[normal 0 0 0, replica 256mb 64mb 60]",
+    "rename-command": '[FLUSHALL "", KEYS ""]',
     "save": "[3600 1, 300 100]",
 }
 """Directives that have several lines in redis.conf, and may be lists under `settings`; with an example of each."""

@@ -26,7 +26,7 @@ from shardwright.server.running_settings import readable_settings
 def _standings(state: ClusterState, context: RunContext) -> Mapping[Seat, AuthState]:
     """Which declared users and passwords the nodes accept."""
     rotation = context.rotation
-    return rotation.survey(state.nodes).standings if rotation is not None and rotation.security.closed else {}
+    return rotation.survey(state.nodes).standings if rotation is not None and rotation.security.restricts else {}
 
 
 def find_drift(topology: Topology, context: RunContext, hosts: HostDrift | None = None) -> RunResult:

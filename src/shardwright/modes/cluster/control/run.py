@@ -123,9 +123,11 @@ def preview_plan(topology: Topology, context: RunContext) -> PlanPreview:
         PlanError: an error of `plan`.
     """
     rotation = context.rotation
-    if rotation is None or not rotation.security.closed:
+    if rotation is None:
         return _foreseen(topology, context, context.transport)
     found = rotation.survey(_all_seats(topology))
+    if not rotation.security.closed:
+        return _foreseen(topology, context, context.transport, rotation.forecast(found))
     if found.refusing:
         raise refused(found.refusing, rotation.security)
     context = replace(context, closing=found.open)
@@ -251,7 +253,7 @@ def _all_seats(topology: Topology) -> list[Seat]:
 def _logins(topology: Topology, context: RunContext) -> list[Finding]:
     """Findings about passwords. If an old password is known, new connections test whether servers still accept it."""
     rotation = context.rotation
-    if rotation is None or not rotation.security.closed:
+    if rotation is None or not rotation.security.restricts:
         return []
     found = rotation.survey(_all_seats(topology))
     heard = {*found.standings, *found.unheard}

@@ -170,6 +170,9 @@ class Rotation:
 
     def forecast(self, found: Survey) -> tuple[tuple[Phase, ...], tuple[Phase, ...]]:
         """The phases at the start and at the end of a deploy, as far as they are known now."""
+        if not self.security.closed:  # only disabled commands can differ
+            limit = limit_phase(found.standings)
+            return (), () if limit is None else (limit,)
         wanted = valid(self.security)
         before = (*set_phases(found.standings), admit_phase(found.standings, wanted), self._use(found.standings))
         after = retire_phase(found.standings, wanted), limit_phase(found.standings)
@@ -234,12 +237,15 @@ class Rotation:
             ApplyError: ``password-not-admitted``: some servers don't accept or don't use the new password, so nothing
                 was removed; or some servers did not apply the change.
         """
-        if not self.security.closed or not self.retires:
+        if not self.retires:
             return
         wanted = valid(self.security)
         found = self.survey(seats)
         phases = self.forecast(found)[1]
         if not phases or (read is not None and any(str(step) not in read for step in steps_of(phases))):
+            return
+        if not self.security.closed:
+            self._carry_out(limit_phase, found, progress)
             return
         unready = {
             e

@@ -45,6 +45,8 @@ def check_passwords(
         yield from _logins(topology, rotation.survey(state.servers).standings, sentinels.standings, rotation)
         yield from unread(state.sentinels, sentinels.standings, context.security)
         yield from _sentinel_administrators(sentinels, context.security)
+    elif context.security.denials and rotation is not None:
+        yield from standing_findings(rotation.survey(state.servers).standings)
 
 
 def _failover_rights(told: Told, security: Security) -> Iterator[Finding]:

@@ -189,11 +189,12 @@ def _retire(topology: Topology, state: State, context: RunContext, reviewed: Col
     `reviewed` has the steps of a saved plan. If one is missing there, nothing is retired.
     """
     rotation = context.rotation
-    if rotation is None or not rotation.security.closed or incomplete(topology, state):
+    if rotation is None or incomplete(topology, state):
         return
     if reviewed is not None and unreviewed(sentinel_passwords.forecast(topology, context).after, reviewed):
         return
-    sentinel_passwords.retire(topology, context, rotation)
+    if rotation.security.closed:
+        sentinel_passwords.retire(topology, context, rotation)
     with context.recording_rotation():
         rotation.retire(topology.all_servers, context.progress, read=reviewed)
 

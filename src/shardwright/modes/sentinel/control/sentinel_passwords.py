@@ -114,9 +114,11 @@ def forecast(topology: Topology, context: RunContext) -> Forecast:
         ObservationError: ``password-refused``.
     """
     rotation = context.rotation
-    if rotation is None or not rotation.security.closed:
+    if rotation is None:
         return Forecast(context)
     servers = rotation.survey(topology.all_servers)
+    if not rotation.security.closed:
+        return Forecast(context, after=rotation.forecast(servers)[1])
     if servers.refusing:
         raise refused(servers.refusing, rotation.security)
     sentinels = survey(topology, rotation)

@@ -31,7 +31,7 @@ def status(topology: Topology, context: RunContext) -> Report:
         *user_findings(fitted, state, context),
         *context.status_certificates(state.nodes, state.silences.values()),
     ]
-    if context.rotation is not None and context.security.closed:
+    if context.rotation is not None and context.security.restricts:
         found += standing_findings(context.rotation.survey(state.nodes).standings)
     servers = {seat: node.view for seat, node in state.nodes.items()}
     return with_members_behind(verify(fitted, state, found), servers, (), state.silences.values(), context.rotation)

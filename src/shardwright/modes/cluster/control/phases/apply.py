@@ -16,12 +16,13 @@ from shardwright.model.seat import Seat
 from shardwright.model.slot_steps import CloseSlot, FinishSlot, MigrateSlots, NameOwner
 from shardwright.model.wire import Silence
 from shardwright.modes.cluster.commands import commands
+from shardwright.modes.cluster.control.flush import flush_commands
 from shardwright.modes.cluster.observation import Role
 from shardwright.modes.cluster.state import ClusterState
 from shardwright.modes.replication.control.save_files import save_snapshots
 from shardwright.modes.run_context import RunContext
 from shardwright.ports import Answer, Command, ReplyError, Transport, Unordered
-from shardwright.server.commands import LIST_FUNCTIONS, load_function
+from shardwright.server.commands import FLUSH_ALL, LIST_FUNCTIONS, load_function
 from shardwright.server.error_replies import RefusalReason, reason_of
 from shardwright.server.function_libraries import read_libraries
 
@@ -165,7 +166,9 @@ def _send_plain(steps: Sequence[Step], transport: Transport) -> list[Refusal]:
     unsent: list[Refusal] = []
     for step in steps:
         try:
-            by_node[step.node] += [(step, command) for command in commands(step, transport)]
+            for command in commands(step, transport):
+                batch = flush_commands(transport, step.node) if command == FLUSH_ALL else (command,)
+                by_node[step.node] += [(step, part) for part in batch]
         except ObservationError as error:
             unsent.append(Refusal(step, error.message, lost=True))
     batches = {e: tuple(command for _, command in rows) for e, rows in by_node.items()}

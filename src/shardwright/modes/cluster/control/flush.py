@@ -1,0 +1,27 @@
+"""Lets a step empty a server although `cluster.yml` disables FLUSHALL for the user that shardwright shares with clients."""
+
+from __future__ import annotations
+
+from shardwright.model.auth_state import DEFAULT
+from shardwright.model.seat import Seat
+from shardwright.model.wire import Command, Silence
+from shardwright.ports import Transport
+from shardwright.server.commands import FLUSH_ALL, acl_set_user
+
+TIMEOUT = 5.0
+_QUESTIONS: tuple[Command, ...] = (("ACL", "WHOAMI"), ("ACL", "DRYRUN", DEFAULT, "FLUSHALL"))
+
+
+def flush_commands(transport: Transport, seat: Seat) -> tuple[Command, ...]:
+    """The commands that empty this server. Send them in one batch, so that the right is gone when clients run again.
+
+    The server is asked, not the spec: a deploy changes the rights only at its end.
+    """
+    answer = transport.ask({seat: _QUESTIONS}, timeout=TIMEOUT)[seat]
+    if isinstance(answer, Silence):
+        return (FLUSH_ALL,)
+    user, verdict = answer
+    is_denied = isinstance(verdict, bytes) and verdict != b"OK"
+    if user == DEFAULT.encode() and is_denied:
+        return acl_set_user(DEFAULT, "+flushall"), FLUSH_ALL, acl_set_user(DEFAULT, "-flushall")
+    return (FLUSH_ALL,)

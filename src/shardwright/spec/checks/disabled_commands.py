@@ -1,0 +1,67 @@
+"""Reads ``rename-command NAME ""`` under `settings`, which becomes an ACL rule of the clients' users.
+
+The directive itself never reaches a server. With it, a server could not load an append-only file that has the command,
+nor follow a primary that still runs it. A rule also needs no restart.
+"""
+
+from __future__ import annotations
+
+from shardwright.engines import Role, VersionRange, engine_of
+from shardwright.engines.acl_roles import DISPENSABLE, acl_rules, allowed
+from shardwright.engines.reserved_directives import HARMS
+from shardwright.engines.rules import check_rule
+from shardwright.model.auth_state import DEFAULT
+from shardwright.spec.checks.draft import Draft
+from shardwright.spec.checks.security import is_given
+from shardwright.spec.schema.document import EngineSection
+from shardwright.spec.text.yaml_lines import Path
+
+DIRECTIVE = "rename-command"
+
+
+def settle(draft: Draft) -> None:
+    """Moves the directive from the settings to `Draft.denials`. Must run before all checks."""
+    settings = draft.sections.get("settings", {})
+    for key in [key for key in settings if key.lower() == DIRECTIVE]:
+        at: Path = ("settings", key)
+        words = settings.pop(key).lower().split()
+        if len(words) % 2 or set(words[1::2]) - {'""', "''"}:
+            # The new name is a secret, so it is not shown.
+            hint = f'{HARMS[DIRECTIVE]}; disable it instead:  {DIRECTIVE}: [FLUSHALL "", KEYS ""]'
+            draft.refuse("setting-owned", at, 'a command without "" after it', 'NAME ""', hint)
+            continue
+        for command in words[::2]:
+            _check(draft, at, command)
+        draft.denials = tuple(sorted({*draft.denials, *(f"-{command}" for command in words[::2])}))
+
+
+def _check(draft: Draft, at: Path, command: str) -> None:
+    engine = draft.get("engine", EngineSection)
+    if engine is None or command in DISPENSABLE:
+        return
+    product = engine_of(engine.product).product
+    if check_rule(product, VersionRange.parse(engine.version), f"-{command}"):
+        draft.refuse("setting-value", at, command[:60], f"a command of {product}", "check the spelling")
+        return
+    if harm := _harm(draft, product, command):
+        draft.refuse("setting-owned", at, command.upper(), "a command that only clients need", harm)
+
+
+def _harm(draft: Draft, product: str, command: str) -> str:
+    """What would break without this command, and what to do; empty if nothing would."""
+    denied = allowed([f"+{command}"])
+    if denied & allowed(["+@write", "+@transaction", "+select"]):
+        return (
+            "a restarted server would skip it in the transactions of its append-only file; "
+            f'give your clients a user with  rules: ["-{command}"]'
+        )
+    users = draft.sections.get("users") or {}
+    roles = {user.role for name, user in users.items() if name != DEFAULT and is_given(user.password)}
+    needed = {Role.OPERATOR: "deploys"}
+    if denied & allowed(acl_rules(Role.REPLICATION, product)):
+        needed[Role.REPLICATION] = "replicas and the checks at a start"
+    for role, who in needed.items():
+        if role not in roles:
+            user = f"{role}: {{role: {role}, password: {{env: {role.upper()}_PASSWORD}}}}"
+            return f"{who} log in as the user default, and would lose it, too; add  {user}  under users"
+    return ""
