@@ -53,6 +53,12 @@ class Members(Servers):
         primaries = [place for place, size in sizes.items() if size]
         return primaries if len(primaries) > 1 else []
 
+    def is_spare(self, place):
+        if not self.sharded:
+            return False
+        with Connection(place, self.password) as server:
+            return len(server.call("CLUSTER", "NODES").splitlines()) == 1
+
     def run_id(self, place):
         with suppress(OSError, Refusal), Connection(place, self.password) as server:
             return server.info("server")["run_id"]
