@@ -10,8 +10,8 @@ from functools import partial
 from shardwright.app.environment import Environment
 from shardwright.app.front_end import FrontEnd
 from shardwright.app.request import Request
-from shardwright.app.session import Session
-from shardwright.app.verbs import Lock, Login, verb_of
+from shardwright.app.session import NewSession, Session
+from shardwright.app.verbs import Lock, Login, Verb, verb_of
 from shardwright.model.hazard_kind import HazardKind
 from shardwright.model.progress import ProgressEvent
 from shardwright.model.run import Command
@@ -51,6 +51,7 @@ def open_session(environment: Environment, request: Request, front_end: FrontEnd
     elif lock or verb.supervises or verb.checks_hosts or environment.spec.transport is Transport.SSH:
         from shardwright.app.hosts.hosts_over_ssh import servers_platform
 
+        environment = _with_memory(environment, verb, new_session, logs_in=True)
         with servers_platform(
             environment,
             lock=lock,
@@ -63,7 +64,24 @@ def open_session(environment: Environment, request: Request, front_end: FrontEnd
             session: Session = new_session(environment, platform)
             yield session
     else:
-        yield new_session(environment, HostsPlatform())
+        yield new_session(_with_memory(environment, verb, new_session, logs_in=False), HostsPlatform())
+
+
+def _with_memory(environment: Environment, verb: Verb, new_session: NewSession, *, logs_in: bool) -> Environment:
+    """The environment with the bytes of a share of memory, for a run that has no site to measure them."""
+    spec = environment.spec
+    if not spec.memory_share or not verb.compares_settings:
+        return environment
+    from shardwright.app.hosts.hosts_over_ssh import open_connections, through_hosts
+    from shardwright.app.hosts.memory_share import measured_by_servers, measured_on_hosts
+    from shardwright.platforms.hosts.control.host_shell import HostShell
+    from shardwright.platforms.hosts.control.unreachable_hosts import OneLoginTry
+
+    with open_connections(spec.hosts) as connections:
+        logins = OneLoginTry(connections)
+        if logs_in:
+            environment = measured_on_hosts(environment, spec.hosts, HostShell(logins))
+        return measured_by_servers(new_session(environment, HostsPlatform(connect=through_hosts(spec, logins))))
 
 
 def _with_implied_consents(environment: Environment, request: Request) -> Request:

@@ -9,6 +9,8 @@ from shardwright.model.placement import PlaceForecast, Placement
 from shardwright.model.plan import Plan
 from shardwright.model.seat import Seat
 from shardwright.modes.mode import PlanPreview
+from shardwright.spec.memory_room import HostMemory
+from shardwright.spec.model import ClusterSpec
 
 
 @dataclass(frozen=True, slots=True)
@@ -25,6 +27,7 @@ class Preview:
         has_data: whether the survey has found data, although servers are down.
         recovery: the steps that let the newest copy of each shard lead. They come before the plan for the servers.
         down: the members that the run would skip.
+        memories: what `maxmemory` as a share comes to; empty if it is a size.
     """
 
     placement: Placement
@@ -36,9 +39,17 @@ class Preview:
     has_data: bool = False
     recovery: Plan = Plan()
     down: frozenset[Seat] = frozenset()
+    memories: tuple[HostMemory, ...] = ()
 
     @property
     def changes(self) -> bool:
         """Whether the deploy would change anything."""
         steps = self.servers is None or not self.servers.made.empty
         return steps or any(place.changes for place in self.places)
+
+
+def memories_of(spec: ClusterSpec) -> tuple[HostMemory, ...]:
+    """See `Preview.memories`. All pods are alike."""
+    if spec.memory_share and spec.kubernetes is not None:
+        return (HostMemory("each pod", spec.kubernetes.memory, int(spec.setting("maxmemory", "0"))),)
+    return spec.memories

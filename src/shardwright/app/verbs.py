@@ -123,6 +123,7 @@ class Verb:
         looks: whether the run reads the hosts before the stage.
         checks_hosts: whether a look at the hosts also applies the checks of a deploy.
         supervises: whether it asks the platform how the servers were started, or restarts them.
+        compares_settings: whether it needs the bytes of a share of memory, even if it does not look at hosts.
         installs: whether it installs servers. Only such a verb makes a missing CA.
         all_hosts: whether it refuses a limit.
         hosts_only: how it refuses pods; None if it works on both platforms.
@@ -147,6 +148,7 @@ class Verb:
     looks: bool = True
     checks_hosts: bool = False
     supervises: bool = False
+    compares_settings: bool = True
     installs: bool = False
     all_hosts: bool = False
     hosts_only: HostsOnly | None = None
@@ -280,7 +282,9 @@ VERBS: Mapping[Command, Verb] = {
             returns=("findings",),
         ),
     ),
-    Command.STATUS: Verb("status", (), preview=Dry.SKIPS, lock=Lock.NEVER, login=Login.IF_GIVEN),
+    Command.STATUS: Verb(
+        "status", (), preview=Dry.SKIPS, lock=Lock.NEVER, login=Login.IF_GIVEN, compares_settings=False
+    ),
     Command.REMOVE: Verb(
         "remove",
         ("allow", "delete_data", "confirm_data", "reports"),
@@ -460,6 +464,7 @@ VERBS: Mapping[Command, Verb] = {
         supervises=True,
         ends=("backups-unreadable", "backup-incomplete", "import-file-unreadable"),
         makes_files=True,
+        compares_settings=False,
         meanings={
             "to": "Directory of the backups, restic:REPOSITORY or rclone:REMOTE:PATH. For the command and the role, "
             "the default is backup.to in cluster.yml.",

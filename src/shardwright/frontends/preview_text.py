@@ -9,6 +9,7 @@ from shardwright.model.wording import listed
 from shardwright.report.placement_text import (
     hosts_json,
     hosts_text,
+    memory_text,
     placement_json,
     placement_text,
     ports_text,
@@ -30,6 +31,8 @@ def preview_text(seen: Preview, *, full: bool = False) -> str:
         parts.append(hosts_text(shown, full=full))
     if _is_first(seen) and (ports := ports_text(seen.places)):
         parts.append(ports)
+    if seen.memories:
+        parts.append(memory_text(seen.memories))
     if seen.restores:
         return "\n".join(parts)
     if not seen.recovery.empty:
@@ -61,6 +64,8 @@ def preview_json(seen: Preview) -> dict[str, Any]:
     nothing = bool(planned["empty"]) and _settled(seen)
     around = {"servers_run": servers is not None, "placement": placement_json(seen.placement)}
     around["missing"] = [seat.name for seat in sorted(seen.down)]
+    if seen.memories:
+        around["maxmemory"] = {memory.host: memory.maxmemory for memory in seen.memories}
     recovery = [str(step) for step in seen.recovery.steps]
     return {**planned, "empty": nothing, **around, "hosts": hosts_json(seen.places), "recovery": recovery}
 

@@ -40,6 +40,7 @@ class Home:
         peers: host and client port of the server on each seat, by the name of the seat.
         zone: the zone of its host; empty if there is none, or if it can change.
         version: the version of the engine that reads its files; empty if it is unknown.
+        host: the name of its host; empty in a pod.
     """
 
     seat: str
@@ -59,6 +60,7 @@ class Home:
     certificate_digest: str = ""
     zone: str = ""
     version: str = ""
+    host: str = ""
 
     def route(self, host: str) -> str:
         """The address to connect to for a server that announces `host`. A NAT may not lead back to its own host."""

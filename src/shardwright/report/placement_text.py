@@ -7,8 +7,9 @@ from typing import Any
 
 from shardwright.errors import ShardwrightError
 from shardwright.model.placement import NeededPorts, PlacedServer, PlaceForecast, Placement
-from shardwright.model.wording import count, printable
+from shardwright.model.wording import count, printable, size
 from shardwright.report.columns import columns
+from shardwright.spec.memory_room import HostMemory
 
 SHOWN = 3
 """Maximum number of listed hosts or changes; the rest is counted."""
@@ -44,6 +45,15 @@ def ports_text(forecasts: Iterable[PlaceForecast]) -> str:
     rows = [(needed.ports, needed.purpose, _names(places), needed.sources) for needed, places in alike.items()]
     title = "open these ports in your firewalls, or let the deploy do it with  firewall:  in cluster.yml"
     return "\n".join([title, *(f"  {line}" for line in columns(("TCP port", "use", "on", "to"), rows))]) + "\n"
+
+
+def memory_text(memories: Iterable[HostMemory]) -> str:
+    """The bytes that `maxmemory` as a share comes to. Hosts with the same numbers share a line."""
+    alike: dict[str, list[str]] = {}
+    for memory in memories:
+        text = f"{memory.maxmemory:,} bytes ({size(memory.maxmemory)}) for each server, of {size(memory.total)}"
+        alike.setdefault(text, []).append(memory.host)
+    return "".join(f"maxmemory on {_names(hosts)}: {text}\n" for text, hosts in alike.items())
 
 
 def _names(places: list[str]) -> str:

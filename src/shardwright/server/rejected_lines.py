@@ -13,6 +13,7 @@ from shardwright.engines.directives import is_newer_than_known
 from shardwright.engines.rules import check_rule, engine_rules
 from shardwright.engines.settings import UNCHECKED
 from shardwright.errors import PlanError
+from shardwright.spec.memory_room import is_share
 from shardwright.spec.model import ClusterSpec
 
 
@@ -22,6 +23,8 @@ def rejected_lines(spec: ClusterSpec, version: Version, who: str) -> Iterator[Pl
     if is_newer_than_known(product, version):
         return
     for name, value in spec.settings:
+        if is_share(name, value):
+            continue  # the file gets bytes
         for problem in check_setting(engine_of(product), version, name, value):
             if problem.code != UNCHECKED:
                 text = f"{who} does not accept the setting {name} {value}"

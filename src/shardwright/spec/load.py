@@ -21,6 +21,7 @@ from shardwright.spec.checks import (
     firewall,
     kubernetes,
     listeners,
+    memory,
     modules,
     reserved_settings,
     sentinel,
@@ -151,6 +152,7 @@ def loads(
         storage.check(made)
         setting_paths.check(made)
         kubernetes.check(made)
+        memory.check(made)
         tls.check(made)
         tls_settings.check(made)
         sentinel.check(made)
@@ -226,6 +228,7 @@ def _spec(made: Draft, secrets: Mapping[str, Secret], named: tuple[UserSpec, ...
         haproxy=sidecars.section_of(made, "haproxy"),
         firewall=firewall.section_of(made),
         modules=modules.section_of(made),
+        memory_share=at.get("memory_share", 0),
         from_inventory=bool(made.inventory_names),
     )
 

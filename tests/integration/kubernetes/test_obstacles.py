@@ -120,7 +120,7 @@ def test_an_admission_policy_and_a_low_memory_limit_stop_a_deploy_until_it_fits(
         said = deploy(pods, 5)
         assert ("[kubernetes-refused]" in said, "name your team" in said) == (True, True), said
         limited = ("  storage:", "  labels: {team: shop}\n  resources: {limits: {memory: 128Mi}}\n  storage:")
-        pods.write(SMALL, limited, ("settings: {", "settings: {maxmemory: 120mb, "))
+        pods.write(SMALL, limited, ("settings: {", "settings: {maxmemory: 130mb, "))
         said = deploy(pods, 2)
         assert "[memory-limit-low]" in said
         assert not [name for name in pods.written() if "cache" in name]

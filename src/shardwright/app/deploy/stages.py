@@ -24,7 +24,7 @@ from shardwright.app.down_members import (
     skip_down_members,
 )
 from shardwright.app.health.proof import prove
-from shardwright.app.preview import Preview
+from shardwright.app.preview import Preview, memories_of
 from shardwright.app.session import Session
 from shardwright.errors import PlanError, ServersSilent, ShardwrightError, merged
 from shardwright.model.consent import asks_for, missing_consent
@@ -169,7 +169,8 @@ class Deploy:
             give_up_silent_hosts(session)
         skip_down_members(session)
         places = session.site.forecast() if installs else ()
-        session.preview = Preview(session.mode.placement, places, down=session.down)
+        memories = memories_of(session.environment.spec)
+        session.preview = Preview(session.mode.placement, places, down=session.down, memories=memories)
         give_up_unreached_hosts(session, self._refusals_of_places)
         try:
             for stage in self._installing_stages() if installs else self._applying_stages():

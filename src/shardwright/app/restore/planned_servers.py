@@ -49,11 +49,11 @@ def planned_shards(environment: Environment) -> list[ShardState]:
 def planned_rooms(environment: Environment, hosts: Hosts) -> dict[Seat, Room]:
     """Return the memory of each server, as if it were empty."""
     pods, seats = environment.spec.kubernetes, environment.servers.nodes
-    maxmemory = bytes_of(environment.spec.setting("maxmemory", "0")) or 0
+    limits = {seat: bytes_of(environment.spec.on_host(seat.host).setting("maxmemory", "0")) or 0 for seat in seats}
     if pods is not None:
-        return {seat: Room(0, maxmemory, seat.name, pods.memory or None) for seat in seats}
+        return {seat: Room(0, limits[seat], seat.name, pods.memory or None) for seat in seats}
     free = {name: host.memory for name, host in hosts.items() if host.memory}
-    return {seat: Room(0, maxmemory, seat.host, free.get(seat.host)) for seat in seats}
+    return {seat: Room(0, limits[seat], seat.host, free.get(seat.host)) for seat in seats}
 
 
 def _wanted_versions(spec: ClusterSpec) -> Version | VersionRange:

@@ -19,7 +19,7 @@ from shardwright.modes.cluster.shard_members import choose_members
 from shardwright.modes.cluster.topology import Shard, Topology
 from shardwright.modes.replication.vanished_hosts import inventory_addresses
 from shardwright.modes.settings.server_configuration import persistence_settings
-from shardwright.server.sized_defaults import sized_defaults
+from shardwright.server.sized_defaults import sized_by_host, sized_defaults
 from shardwright.spec.model import ClusterSpec, Product
 
 LIVE_DEFAULTS: Mapping[str, str] = MappingProxyType(
@@ -88,6 +88,7 @@ def place(spec: ClusterSpec, seats: Sequence[Seat]) -> Topology:
         modules=spec.modules,
         bundled=spec.runs_bundled_engine,
         defaults=sized_defaults(spec),
+        by_host=sized_by_host(spec),
     )
 
 

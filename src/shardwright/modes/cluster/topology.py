@@ -11,6 +11,7 @@ from dataclasses import dataclass, replace
 
 from shardwright.model.seat import Seat
 from shardwright.model.server_modules import Module
+from shardwright.model.servers import HostSettings
 
 
 @dataclass(frozen=True, slots=True)
@@ -51,6 +52,7 @@ class Topology:
         down: seats that this run goes on without. Nobody asks them, and a fitted topology has them nowhere else.
         modules: the modules of every server.
         defaults: see `sized_defaults`.
+        by_host: see `Servers`.
         bundled: whether the engine is the one that comes with shardwright.
         inventory_addresses: the addresses of all servers, if an inventory gave the hosts; otherwise None.
     """
@@ -75,6 +77,7 @@ class Topology:
     defaults: tuple[tuple[str, str], ...] = ()
     moves_replicas: bool = False
     down: frozenset[Seat] = frozenset()
+    by_host: tuple[HostSettings, ...] = ()
 
     def leaving_out(self, hosts: Collection[str]) -> Topology:
         """The topology for a run that writes no files on these hosts."""

@@ -31,6 +31,7 @@ from shardwright.model.plan import (
 from shardwright.model.saved_plan import digest
 from shardwright.model.seat import Seat
 from shardwright.model.sentinel_steps import Monitor, StopMonitoring
+from shardwright.model.servers import settings_on
 from shardwright.modes.replication.held_servers import COPY_DELAY, awaits_first_copy, is_held, is_unsynced, without_hold
 from shardwright.modes.replication.older_replicas import refuse_older_replicas
 from shardwright.modes.replication.recopy import recopy_hazards
@@ -212,10 +213,10 @@ def _options(topology: Topology, state: State) -> Iterator[Configure]:
 
 def _settings(topology: Topology, state: State, primary: Seat, rolled: Sequence[Phase]) -> tuple[Phase, ...]:
     """Correct settings live. Skips the priority of the next primary while a failover needs it."""
-    wanted = {**dict(topology.settings), **dict(topology.live)}
     asked = {seat: view for seat, view in state.staying.items() if seat not in topology.left_out}
     differs: list[Configure] = []
     for seat, view in asked.items():
+        wanted = settings_on(topology, seat.host)
         differs += setting_steps(seat, view, without_hold(wanted) if is_unsynced(view) else wanted)
         differs += setting_steps(seat, view, state.own_settings.get(seat, {}))
     for seat, view in state.staying.items():

@@ -16,10 +16,10 @@ from shardwright.errors import Problem, SpecError
 from shardwright.model.process import beside
 from shardwright.model.seat import Seat
 from shardwright.model.server_modules import Module
-from shardwright.model.servers import Settings
+from shardwright.model.servers import HostSettings, Settings
 from shardwright.modes.replication.vanished_hosts import inventory_addresses
 from shardwright.modes.settings.server_configuration import persistence_settings
-from shardwright.server.sized_defaults import sized_defaults
+from shardwright.server.sized_defaults import sized_by_host, sized_defaults
 from shardwright.spec.model import ClusterSpec, Product, SentinelSpec
 
 SENTINEL = "sentinel"
@@ -75,6 +75,7 @@ class Topology:
         proxied: whether there are proxies at all.
         serverless: the seats that have only a Sentinel, including those that leave.
         defaults: see `sized_defaults`.
+        by_host: see `Servers`.
         bundled: whether the engine is the one that comes with shardwright.
     """
 
@@ -99,6 +100,7 @@ class Topology:
     bundled: bool = False
     defaults: tuple[tuple[str, str], ...] = ()
     down: frozenset[Seat] = frozenset()
+    by_host: tuple[HostSettings, ...] = ()
     down_sentinels: int = 0
 
     @property
@@ -179,6 +181,7 @@ def place(spec: ClusterSpec, seats: Sequence[Seat]) -> Topology:
         versions=spec.engine.version,
         bundled=spec.runs_bundled_engine,
         defaults=sized_defaults(spec),
+        by_host=sized_by_host(spec),
         modules=spec.modules,
         inventory_addresses=inventory_addresses(spec),
         marked_sentinels=bool(marked),

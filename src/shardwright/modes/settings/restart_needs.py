@@ -82,6 +82,7 @@ def reasons_by_host(
             *SET_LIVE,
             ZONE,
             *(name for name, _ in (*topology.settings, *topology.live, *topology.defaults)),
+            *(name for host in topology.by_host for name, _ in host.defaults),
         }
         reasons += _lines(view, _without_usual_bus(view, start.lines, told), told, set_live)
     return tuple(reasons)

@@ -12,6 +12,7 @@ from shardwright.model.option_words import ENVIRONMENT
 from shardwright.model.report import Finding, Severity
 from shardwright.model.seat import Seat
 from shardwright.model.server_modules import ModuleState
+from shardwright.model.servers import settings_on
 from shardwright.model.wording import count, listed
 from shardwright.modes.replication.held_servers import is_held, is_unsynced, without_hold
 from shardwright.modes.replication.observed_server import ObservedServer
@@ -131,7 +132,7 @@ def _leftovers(wanted: Wanted, servers: Mapping[Seat, ObservedServer]) -> Iterat
 
 def _settings(wanted: Wanted, seat: Seat, server: ObservedServer) -> Iterator[Finding]:
     absent = missing_modules(wanted.modules, server.modules or ())
-    settings = {**dict(wanted.settings), **dict(wanted.live)}
+    settings = settings_on(wanted, seat.host)
     for row in leftovers(wanted, server.settings, sharded=wanted.sharded):
         settings.pop(row.name, None)  # `_leftovers` reports this
     if is_unsynced(server):

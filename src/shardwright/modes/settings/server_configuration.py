@@ -10,7 +10,7 @@ from ipaddress import ip_address
 from shardwright.engines import Version, VersionRange, config_line, engine_of, quote, table
 from shardwright.model.auth_state import DEFAULT
 from shardwright.model.process import Home
-from shardwright.model.servers import Servers
+from shardwright.model.servers import Servers, defaults_on
 from shardwright.rendering import render
 from shardwright.server import file_quoting, users
 from shardwright.server.modules import load_lines
@@ -57,6 +57,9 @@ def server_configuration(spec: ClusterSpec, servers: Servers, home: Home) -> str
 
     # A server that listens on all addresses gets the address to announce on its host.
     own_address = home.address if _is_ip(home.address) and not ip_address(home.address).is_unspecified else ""
+    settings = dict(servers.settings) | defaults_on(servers, home.host)
+    if memory := spec.memory_of(home.host):
+        settings["maxmemory"] = str(memory.maxmemory)
     values: dict[str, object] = {
         "own": file_quoting.directive,
         "setting": setting,
@@ -84,7 +87,7 @@ def server_configuration(spec: ClusterSpec, servers: Servers, home: Home) -> str
         "users": [*users.lines(security)],
         "modules": [*load_lines(spec.modules)],
         "live": servers.live,
-        "settings": tuple(dict((*servers.settings, *servers.defaults)).items()),
+        "settings": tuple(settings.items()),
     }
     return render("server/node.conf.j2", values)
 

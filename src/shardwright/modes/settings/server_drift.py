@@ -12,6 +12,7 @@ from shardwright.model.drift import Drift, Fix, Truth
 from shardwright.model.option_words import ENVIRONMENT
 from shardwright.model.report import Finding, Severity
 from shardwright.model.seat import Seat
+from shardwright.model.servers import defaults_on, settings_on
 from shardwright.model.start_state import StartState
 from shardwright.model.wording import count
 from shardwright.modes.replication.held_servers import is_unsynced, without_hold
@@ -109,7 +110,7 @@ def server_differences(
 
 
 def _declared(topology: Wanted, node: Seat, view: ObservedServer, file: ConfigFile | None) -> Iterator[Drift]:
-    wanted = {**dict(topology.settings), **dict(topology.live)}
+    wanted = settings_on(topology, node.host)
     if is_unsynced(view):  # the guard restores these settings
         wanted = without_hold(wanted)
     for name, value in differing_settings(wanted, view.settings, view.product, view.version).items():
@@ -131,8 +132,8 @@ def _declared(topology: Wanted, node: Seat, view: ObservedServer, file: ConfigFi
 
 def _changed_defaults(topology: Wanted, node: Seat, view: ObservedServer) -> Iterator[Drift]:
     """Settings that have neither our default nor the engine's. A full server keeps the backlog that it has."""
-    differing = differing_settings(dict(topology.defaults), view.settings, view.product, view.version)
-    if not has_room_for_backlog(topology, view):
+    differing = differing_settings(defaults_on(topology, node.host), view.settings, view.product, view.version)
+    if not has_room_for_backlog(topology, node, view):
         differing.pop(BACKLOG, None)
     hint = f"write it under settings to keep it; else  shardwright deploy {ENVIRONMENT}  sets it back"
     for directive, found in undeclared(view, dict(topology.settings)) if differing else ():
@@ -142,7 +143,7 @@ def _changed_defaults(topology: Wanted, node: Seat, view: ObservedServer) -> Ite
 
 def _undeclared(topology: Wanted, node: Seat, view: ObservedServer, file: ConfigFile | None) -> Iterator[Drift]:
     """Settings with a value other than their default that neither `cluster.yml` nor the configuration file sets."""
-    names = [name for name, _ in (*topology.live, *topology.settings, *topology.defaults)]
+    names = [*dict((*topology.live, *topology.settings)), *defaults_on(topology, node.host)]
     written = file.wanted if file is not None else {}
     for directive, found in undeclared(view, [*names, *written]):
         default = directive.default or ""

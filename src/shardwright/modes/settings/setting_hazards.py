@@ -11,6 +11,7 @@ from collections.abc import Callable, Hashable, Mapping
 
 from shardwright.model.plan import Hazard
 from shardwright.model.seat import Seat
+from shardwright.model.servers import settings_on
 from shardwright.model.wording import size
 from shardwright.modes.replication.observed_server import ObservedServer
 from shardwright.modes.settings.wanted import Wanted
@@ -32,13 +33,12 @@ def setting_hazards(
         views: what the servers report.
         data_of: identifies the data of a server. Servers with the same data are counted once.
     """
-    wanted = {**dict(topology.settings), **dict(topology.live)}
     found: dict[tuple[str, str, str], list[tuple[Seat, Harm]]] = defaultdict(list)
     for seat, view in views.items():
         known = table_of(view)
         if known is None or seat in topology.left_out:
             continue
-        changed = differing_settings(wanted, view.settings, view.product, view.version)
+        changed = differing_settings(settings_on(topology, seat.host), view.settings, view.product, view.version)
         changed = {name: value for name, value in changed.items() if name.lower() in view.settings}
         for harm in new_harms(view.load, known, view.settings, changed):
             found[harm.code, harm.change, harm.does].append((seat, harm))

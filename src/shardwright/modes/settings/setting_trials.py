@@ -10,6 +10,7 @@ from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 
 from shardwright.model.plan import Configure, Phase, Until
 from shardwright.model.seat import Seat
+from shardwright.model.servers import settings_on
 from shardwright.modes.replication.observed_server import ObservedServer
 from shardwright.modes.replication.resync_loop import BUFFERS, may_be_cut_off
 from shardwright.modes.settings.wanted import Wanted
@@ -33,7 +34,8 @@ def buffer_steps(
     """The changed buffers of a primary in a resync loop. They go first, and untried: until then, no replica links."""
     if seat in wanted.left_out or not may_be_cut_off(primary, replicas):
         return []
-    return [*setting_steps(seat, primary, {name: value for name, value in wanted.settings if name in BUFFERS})]
+    buffers = {name: value for name, value in settings_on(wanted, seat.host).items() if name in BUFFERS}
+    return [*setting_steps(seat, primary, buffers)]
 
 
 def untried_settings(differs: Iterable[Configure], servers: Mapping[Seat, ObservedServer]) -> set[tuple[str, str]]:

@@ -15,6 +15,7 @@ from shardwright.engines.settings import UNCHECKED
 from shardwright.spec.checks import addresses
 from shardwright.spec.checks.draft import Draft
 from shardwright.spec.failure_domains import Key, room, widest
+from shardwright.spec.memory_room import is_share
 from shardwright.spec.model import Domain, HostSpec
 from shardwright.spec.schema.document import EngineSection, HostSection, SshSection
 from shardwright.spec.text.pasted_text import look_alike
@@ -254,6 +255,8 @@ def _settings(draft: Draft) -> None:
             found = f"{MAX_WRONG_SETTINGS} wrong settings before this one; the rest was not checked"
             draft.refuse("too-many-settings", ("settings", name), found, "valid settings", "correct them", key=True)
             break
+        if is_share(name, value):
+            continue  # see `checks.memory`
         answers = [check_setting(engine, wanted, name, value) for engine in engines]
         for problem in () if () in answers else answers[0]:
             at = ("settings", name)

@@ -11,15 +11,13 @@ import os
 import shlex
 from pathlib import Path as FilePath
 
-from shardwright.engines.values import bytes_of
 from shardwright.spec.checks import expose, kubernetes_storage, policies
 from shardwright.spec.checks.draft import Draft
 from shardwright.spec.checks.kubernetes_storage import class_of, export_of, has_empty_dir
 from shardwright.spec.checks.security import local_path, ssh_login
 from shardwright.spec.local_files.file_access import absence
-from shardwright.spec.memory_room import fitting_maxmemory, most
 from shardwright.spec.model import Access, Domain, HostSpec, KubernetesSpec, Product
-from shardwright.spec.schema.document import EngineSection, KubernetesSection, NodeSection, PersistenceSection
+from shardwright.spec.schema.document import EngineSection, KubernetesSection, NodeSection
 from shardwright.spec.values.names import nearest, quoted
 from shardwright.spec.values.quantity import bytes_of_quantity, is_quantity, stored_size
 
@@ -77,7 +75,6 @@ def check(draft: Draft) -> None:
         _labels(draft, section)
         _resources(draft, section)
         policies.check(draft, section)
-        _memory(draft, section)
         kubernetes_storage.check(draft, section)
         expose.check(draft, section)
 
@@ -189,29 +186,6 @@ def _bundles(draft: Draft, section: KubernetesSection, *, bundled: bool) -> None
             build = f"shardwright bundle build --with-shell --arch ARCH --output {shlex.quote(str(path))}"
             found, hint = absence(path, f"correct the path, or build it: {build}")
             draft.refuse("bundle-missing", (*at, index), found, "a bundle", hint)
-
-
-def _memory(draft: Draft, section: KubernetesSection) -> None:
-    """The data must fit into the container's memory limit, with room for saves and buffers.
-
-    Otherwise the kernel kills the server.
-    """
-    limit, settings = _limit(section), draft.sections.get("settings")
-    if not limit or not isinstance(settings, dict):
-        return
-    kept = draft.get("persistence", PersistenceSection)
-    saves = kept is None or kept.aof or bool(kept.save)
-    given = {name.lower(): name for name in settings}.get("maxmemory")
-    if given is None:
-        wanted = f"maxmemory: {fitting_maxmemory(limit, 1, saves=saves)}"
-        found = f"no maxmemory, and a limit on the container's memory; {wanted} fits"
-        draft.warn("maxmemory-missing", ("settings",), found, wanted)
-        return
-    size = bytes_of(settings[given]) or 0
-    if not size or size * 100 > limit * most(saves=saves):
-        found = f"{settings[given]} of {limit:,} bytes that the container may use"
-        hint = f"write {fitting_maxmemory(limit, 1, saves=saves)}, or raise kubernetes.resources.limits.memory"
-        draft.refuse("memory-limit-low", ("settings", given), found, f"at most {most(saves=saves)} % of it", hint)
 
 
 def _limit(section: KubernetesSection) -> int:

@@ -17,6 +17,7 @@ from shardwright.model.auth_state import DEFAULT, MEMBER_PREFIX
 from shardwright.model.login import Login
 from shardwright.model.secret import Secret
 from shardwright.model.server_modules import Module
+from shardwright.spec.memory_room import HostMemory
 from shardwright.spec.model.backup_schedule import BackupSchedule
 from shardwright.spec.model.expose import Expose
 from shardwright.spec.model.firewall import FirewallSpec
@@ -515,6 +516,10 @@ class ClusterSpec:
     """Whether an inventory gave the hosts."""
     primary_zone: str = ""
     """The zone in which runs leave the primaries; empty for none."""
+    memory_share: float = 0
+    """`maxmemory` in percent; 0 if it is a size. For pods, `settings` has the bytes. For hosts, see `on_host`."""
+    memories: tuple[HostMemory, ...] = ()
+    """With a share: the hosts that this run has measured."""
 
     @property
     def nodes_wanted(self) -> int:
@@ -565,6 +570,17 @@ class ClusterSpec:
         """The path that the setting `name` gives the server on `port`; empty if there is none."""
         path = self.setting(name, "")
         return "" if path in STANDARD_OUTPUT else path.replace(PORT, str(port))
+
+    def memory_of(self, host: str) -> HostMemory | None:
+        """What `memory_share` means on the host with this name; None if that is unknown."""
+        return next((memory for memory in self.memories if memory.host == host), None)
+
+    def on_host(self, host: str) -> ClusterSpec:
+        """The spec with the bytes of `memory_share` on this host, if they are known."""
+        memory = self.memory_of(host)
+        if memory is None:
+            return self
+        return replace(self, settings=tuple({**dict(self.settings), "maxmemory": str(memory.maxmemory)}.items()))
 
     def setting(self, name: str, default: str) -> str:
         """The value of the setting `name` in `cluster.yml`, else `default`."""

@@ -134,7 +134,7 @@ def converge(topology: Topology, context: RunContext, *, saved_plan: SavedPlan |
     state = wait_for_forget_ban(topology, state, context)
     _refuse_stale(saved_plan, topology, replace(state, differing=differing), context)
     with_defaults, known = restart_needs(topology, state, context.supervisor, context.transport)
-    if with_defaults.settings != topology.settings:
+    if with_defaults != topology:
         topology, state = with_defaults, read_state(with_defaults, context.transport)
     if still_settling(state) and not still_settling(first):  # a failover began between two looks
         topology, state = refit(topology, await_views(topology, context), context.transport)

@@ -11,6 +11,7 @@ from dataclasses import replace
 
 from shardwright.model.plan import Hazard
 from shardwright.model.seat import Seat
+from shardwright.model.servers import settings_on
 from shardwright.modes.cluster.control.migration.move_hazards import with_move_hazards
 from shardwright.modes.cluster.control.observation.observe import read_state
 from shardwright.modes.cluster.control.observation.read_restart_needs import restart_needs
@@ -78,5 +79,5 @@ def _state_without_losses(topology: Topology, context: RunContext, new: Collecti
 def _new_view(seat: Seat, example: NodeView, topology: Topology) -> NodeView:
     """What a new server will report. It has the engine of `example`, and no process yet."""
     view = view_after_reset(replace(example, seat=seat, address=seat.name, libraries=0, functions={}))
-    settings = {**example.settings, **dict(topology.live), **dict(topology.settings)}
+    settings = {**example.settings, **settings_on(topology, seat.host)}
     return replace(view, settings=settings, memory_used=0, load=ServerLoad(), offset=0, run_id="", pid=0)

@@ -15,6 +15,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 
 from shardwright.model.plan import Configure, Phase, steps_of
+from shardwright.model.servers import settings_on
 from shardwright.modes.cluster.plan import allow_replica_migration
 from shardwright.modes.cluster.plan.form import forming_settings
 from shardwright.modes.cluster.plan.slot_owners import Assignment
@@ -55,7 +56,7 @@ def _wanted(topology: Topology, state: ClusterState, node: NodeState) -> dict[st
     did not restore. Any other change would be lost at the next restart. The settings for forming a cluster are always
     set together, so if the server has only some of these values, they are its own.
     """
-    wanted = {**dict(topology.settings), **dict(topology.live)}
+    wanted = settings_on(topology, node.seat.host)
     defaults = lost_defaults(topology, node.view.settings)
     if node.seat not in topology.left_out:
         return {**wanted, **defaults, **state.own_settings.get(node.seat, {})}

@@ -14,6 +14,7 @@ from shardwright.errors import PlanError
 from shardwright.model.hazard_kind import HazardKind
 from shardwright.model.plan import Configure, Hazard, Phase, Until
 from shardwright.model.seat import Seat
+from shardwright.model.servers import settings_on
 from shardwright.model.wording import count, size
 from shardwright.modes.cluster.observation import NodeView
 from shardwright.modes.cluster.plan.slot_moves import Move
@@ -48,7 +49,7 @@ def higher_limit_phase(topology: Topology, state: ClusterState) -> Phase | None:
     steps = []
     for seat in topology.nodes:
         if _limit(topology, state, seat) != memory_limit(state.nodes[seat].view.settings):
-            steps.append(Configure(seat, "maxmemory", dict(topology.settings)["maxmemory"]))
+            steps.append(Configure(seat, "maxmemory", settings_on(topology, seat.host)["maxmemory"]))
     return Phase("raise maxmemory", tuple(steps), Until.CONFIGURED, 30.0) if steps else None
 
 
@@ -103,7 +104,7 @@ def _forecasts(moves: Sequence[Move], topology: Topology, state: ClusterState) -
 def _limit(topology: Topology, state: ClusterState, seat: Seat) -> int:
     """The server's `maxmemory` while slots move; 0 for none."""
     found = memory_limit(state.nodes[seat].view.settings)
-    wanted = bytes_of(dict(topology.settings).get("maxmemory", ""))
+    wanted = bytes_of(settings_on(topology, seat.host).get("maxmemory", ""))
     if wanted is None or seat in topology.left_out or (seat, "maxmemory") in state.refused:
         return found
     return max(found, wanted) if found and wanted else 0

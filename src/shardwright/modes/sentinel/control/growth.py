@@ -9,6 +9,8 @@ from collections.abc import Collection
 from dataclasses import replace
 
 from shardwright.model.plan import Hazard
+from shardwright.model.seat import Seat
+from shardwright.model.servers import settings_on
 from shardwright.modes.replication.control.copy_buffers import with_buffer_hazards
 from shardwright.modes.run_context import RunContext
 from shardwright.modes.sentinel.control import sentinel_passwords
@@ -38,7 +40,7 @@ def growth_hazards(topology: Topology, context: RunContext, new: Collection[str]
         if seat.name not in new:
             silences[seat] = silence
         elif seat in topology.all_servers:
-            servers[seat] = _new_view(seat.name, example, topology)
+            servers[seat] = _new_view(seat, example, topology)
         else:
             sentinels[seat] = SentinelView(tilt=False, names=frozenset(), watch=None)
     growth = plan(topology, replace(state, servers=servers, sentinels=sentinels, silences=silences))
@@ -68,10 +70,10 @@ def _state_with_primary(topology: Topology, context: RunContext) -> State | None
     return state
 
 
-def _new_view(name: str, example: ServerView, topology: Topology) -> ServerView:
+def _new_view(seat: Seat, example: ServerView, topology: Topology) -> ServerView:
     """What a new server will report before its first copy. It has the engine and the primary of `example`."""
     return ServerView(
-        at=(name, example.port),
+        at=(seat.name, example.port),
         primary=example.primary or example.at,
         loading=False,
         primary_link_up=False,
@@ -80,5 +82,5 @@ def _new_view(name: str, example: ServerView, topology: Topology) -> ServerView:
         memory=0,
         product=example.product,
         version=example.version,
-        settings={**example.settings, **dict(topology.settings), **dict(topology.live)},
+        settings={**example.settings, **settings_on(topology, seat.host)},
     )

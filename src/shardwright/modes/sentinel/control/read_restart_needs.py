@@ -12,6 +12,7 @@ from shardwright.modes.sentinel.control.observe import observe
 from shardwright.modes.sentinel.state import SentinelView, State
 from shardwright.modes.sentinel.topology import Topology
 from shardwright.modes.settings.control import read_restart_needs as shared
+from shardwright.modes.settings.due_defaults import due_by_host
 from shardwright.modes.settings.restart_needs import (
     has_wanted_version,
     is_same_process,
@@ -64,6 +65,7 @@ def restart_needs(topology: Topology, state: State, context: RunContext) -> tupl
     if context.supervisor is None:
         return topology, state, RestartNeeds()
     default, starts, told = shared.ask_hosts(topology, state.servers, context.supervisor, context.transport)
+    topology = replace(topology, by_host=due_by_host(topology, state.servers, starts, dict(default)))
     if default:
         topology = replace(topology, settings=(*topology.settings, *default))
         state = observe(topology, context.transport)

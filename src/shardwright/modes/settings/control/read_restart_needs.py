@@ -106,7 +106,8 @@ def ask_hosts(
     found = {seat: names for seat, names in settings_to_read(starts).items() if seat in views}
     answers = transport.ask({e: (("CONFIG", "GET", *names),) for e, names in found.items()}, timeout=TIMEOUT)
     told = {e: parse_settings(answer[0]) for e, answer in answers.items() if not isinstance(answer, Silence)}
-    return (*default.items(), *due_defaults(topology, views, starts).items()), starts, told
+    due = {} if topology.by_host else due_defaults(topology, views, starts)  # see `due_by_host`
+    return (*default.items(), *due.items()), starts, told
 
 
 def _with_run_id(start: StartState, view: ObservedServer | None) -> StartState:

@@ -159,6 +159,7 @@ def _running(
     data = paths.run_of(port) if process.sidecar else paths.data_of(port)
     home = Home(
         seat=seat.name,
+        host=site.host.name,
         address=site.host.address,
         announce=site.host.announce,
         ports=ports,

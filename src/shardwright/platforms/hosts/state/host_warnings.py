@@ -13,6 +13,7 @@ from shardwright.platforms.hosts.state.model import DiskState, HostState
 from shardwright.platforms.hosts.state.module_files import unloaded_modules
 from shardwright.platforms.hosts.state.running_instances import is_running
 from shardwright.platforms.hosts.state.unnamed_servers import unnamed_warning
+from shardwright.server.limits import NEARLY
 from shardwright.server.replica_buffers import OUTPUT_LIMITS, replica_limit
 from shardwright.server.sized_defaults import sized_defaults
 from shardwright.spec.memory_room import fitting_maxmemory
@@ -28,6 +29,7 @@ def host_warnings(spec: ClusterSpec, blueprint: Blueprint, state: HostState) -> 
     They are about too little memory or disk space for the settings, parts of the host that could not be inspected,
     failed servers, and servers that no deploy manages.
     """
+    spec = spec.on_host(blueprint.host)
     found = []
     if text := unnamed_warning(blueprint, state):
         found.append(("servers-unnamed", text))
@@ -40,6 +42,7 @@ def host_warnings(spec: ClusterSpec, blueprint: Blueprint, state: HostState) -> 
     for text in _unprotected(state):
         found.append(("path-not-protected", text))
     found += _memory(spec, blueprint, state)
+    found += _smaller_share(spec, blueprint.host)
     found += unloaded_modules(blueprint, state)
     found += _unwatched(blueprint, state)
     if text := _outgoing(blueprint, state):
@@ -108,6 +111,21 @@ def _memory(spec: ClusterSpec, blueprint: Blueprint, state: HostState) -> Iterat
         text = (
             f"{servers} x maxmemory {limit >> 20} MiB leaves no room for {buffer >> 20} MiB each of buffers for replicas "
             f"in the host's {state.memory_kib >> 10} MiB; lower maxmemory to {fitting}, or set {OUTPUT_LIMITS} for replicas"
+        )
+        yield "memory-small", text
+
+
+def _smaller_share(spec: ClusterSpec, host: str) -> Iterator[tuple[str, str]]:
+    """(code, text) if the servers of this host may have to take over more data than they may hold."""
+    own = spec.memory_of(host)
+    if own is None or not spec.replicas:
+        return
+    largest = max(spec.memories, key=lambda memory: memory.maxmemory)
+    if own.maxmemory < largest.maxmemory * NEARLY:
+        text = (
+            f"maxmemory is {own.maxmemory >> 20} MiB here, but {largest.maxmemory >> 20} MiB on {largest.host}: a replica "
+            "here must hold all data of its primary, and after a failover it evicts keys or refuses writes; "
+            f"maxmemory: {min(memory.maxmemory for memory in spec.memories) >> 20}mb fits all hosts"
         )
         yield "memory-small", text
 

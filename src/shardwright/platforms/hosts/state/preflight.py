@@ -60,6 +60,9 @@ def refusals(spec: ClusterSpec, host: HostSpec, blueprint: Blueprint, state: Hos
         return (error,)
     if stale := tuple(stale_errors(who, blueprint, state)):
         return stale
+    if spec.memory_share and blueprint.servers and spec.memory_of(host.name) is None:
+        text = f"{who}: its memory could not be read, and maxmemory is a share of it"
+        return (ObservationError("look-failed", text, hint="run the same command again; or write a size, such as 1gb"),)
     if state.drill:
         return (_drilled(who, state),)
     if state.restoring and not is_restoring(spec.security):

@@ -8,6 +8,7 @@ from shardwright.modes.cluster.announcements import new_announcements
 from shardwright.modes.cluster.state import ClusterState
 from shardwright.modes.cluster.topology import Topology
 from shardwright.modes.settings.control import read_restart_needs as shared
+from shardwright.modes.settings.due_defaults import due_by_host
 from shardwright.modes.settings.restart_needs import reasons_by_view
 from shardwright.ports import Supervisor, Transport
 
@@ -45,7 +46,8 @@ def restart_needs(
     if supervisor is None:
         return topology, RestartNeeds()
     default, starts, told = shared.ask_hosts(topology, state.views, supervisor, transport)
-    return replace(topology, settings=(*topology.settings, *default)), RestartNeeds(starts, told)
+    by_host = due_by_host(topology, state.views, starts, dict(default))
+    return replace(topology, settings=(*topology.settings, *default), by_host=by_host), RestartNeeds(starts, told)
 
 
 def outdated_by_view(topology: Topology, state: ClusterState) -> ClusterState:

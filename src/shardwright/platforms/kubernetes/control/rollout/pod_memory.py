@@ -58,6 +58,9 @@ def memory_findings(spec: ClusterSpec, pods: Collection[PodState]) -> Iterator[F
         who = f"the server of each of {', '.join(names)} has"
         if _too_low(spec, limit):
             yield Finding("pod-memory-low", Severity.ERROR, names[0], _shortage(spec, who, limit), _remedy(spec, limit))
+        elif _maxmemory(spec) * 100 > limit * most(saves=_saves(spec)):
+            text = _shortage(spec, who, limit)
+            yield Finding("pod-memory-low", Severity.WARNING, names[0], text, _remedy(spec, limit))
         elif not _maxmemory(spec):
             text = f"{who} a limit of {limit:,} bytes that cluster.yml does not set, and no maxmemory"
             yield Finding("pod-memory-low", Severity.WARNING, names[0], text, _remedy(spec, limit))
@@ -86,7 +89,8 @@ def _saves(spec: ClusterSpec) -> bool:
 
 
 def _too_low(spec: ClusterSpec, limit: int) -> bool:
-    return limit > 0 and _maxmemory(spec) * 100 > limit * most(saves=_saves(spec))
+    """Whether the kernel would kill a server before it is full."""
+    return 0 < limit < _maxmemory(spec)
 
 
 def _shortage(spec: ClusterSpec, who: str, limit: int) -> str:
