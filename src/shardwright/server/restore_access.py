@@ -28,7 +28,11 @@ def closed(security: Security, cluster: str) -> Security:
     """
     watching = tuple(user for user in security.others if user.role is Role.EXPORTER)  # they can read no key
     return Security(
-        _password(security, cluster), users=watching, identity=security.identity, has_sentinels=security.has_sentinels
+        _password(security, cluster),
+        users=watching,
+        identity=security.identity,
+        has_sentinels=security.has_sentinels,
+        open_sentinels=security.open_sentinels,
     )
 
 

@@ -13,7 +13,7 @@ from dataclasses import replace
 
 from shardwright.engines import quote
 from shardwright.engines.acl_roles import DISPENSABLE, Role, grants, names_databases, split_rules
-from shardwright.model.auth_state import DEFAULT, MEMBER_PREFIX
+from shardwright.model.auth_state import DEFAULT, MEMBER_PREFIX, STAND_IN
 from shardwright.model.secret import Secret
 from shardwright.model.wire import Command
 from shardwright.server.accounts import User, hash_of, hashes_of, retired_hashes
@@ -94,7 +94,7 @@ def limit_commands(security: Security, names: Collection[str]) -> tuple[Command,
 def _former_members(security: Security, names: Collection[str]) -> list[str]:
     """Return the members' users that are out of use, as after a restore into another namespace."""
     if not security.identity:
-        return []  # it is unknown which ones the members use
+        names = {STAND_IN}.intersection(names)  # it is unknown which others the members use
     current = {user.name for user in security.member_users}
     return sorted(name for name in names if name.startswith(MEMBER_PREFIX) and name not in current)
 

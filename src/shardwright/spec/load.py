@@ -211,6 +211,7 @@ def _spec(made: Draft, secrets: Mapping[str, Secret], named: tuple[UserSpec, ...
             identity=_identity(at["name"], mode, pods),
             has_sentinels=mode is Mode.SENTINEL,
             denials=made.denials,
+            open_sentinels=sentinel.is_open(made) and ("password" in secrets or bool(named)),
         ),
         service_manager=ServiceManager(at["service_manager"]),
         transport=Transport(at["transport"]),

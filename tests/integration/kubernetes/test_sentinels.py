@@ -21,7 +21,7 @@ from tests.kit.monitoring.metrics import labels, scrape
 from tests.kit.pods.deployment import Pods, import_engine, pods_of
 from tests.kit.pods.sentinel_pods import MODE, SIDECARS, SentinelPods, import_programs, import_redis_7, no_write_lost
 from tests.kit.projects.certificates import openssl, served_certificate
-from tests.kit.projects.environments import CANARY, ROOT
+from tests.kit.projects.environments import CANARY, ROOT, logs_in
 from tests.kit.waiting import wait_for
 
 from shardwright.spec.model.sidecars import EXPORTER, HAPROXY
@@ -379,3 +379,25 @@ def test_each_node_of_a_cluster_has_an_exporter(empty: SentinelPods) -> None:
     empty.deploy()
     found = {named["shard"]: page["redis_cluster_slots_ok"] for _, named, page in pages(empty.pods)}
     assert found == {f"shard-{n}": 16384 for n in (1, 2, 3)}
+
+
+@pytest.mark.long
+def test_open_sentinels_and_a_share_of_memory_come_and_go(empty: SentinelPods) -> None:
+    def are_open() -> set[bool]:
+        return {logs_in(name + empty.domain, 26379, None) for name in empty.names}
+
+    plain = (MODE, ("  storage:", "  resources: {limits: {memory: 200Mi}}\n  storage:"))
+    empty.pods.write(*plain)
+    empty.deploy()
+    empty.client().set("kept", "1")
+    empty.pods.write(*plain, ("sentinel: {", "sentinel: {open: true, "), lines("settings: {maxmemory: 80%}"))
+    empty.deploy("--allow", "disconnects-clients")
+    assert are_open() == {True}
+    assert {empty.at(name).info()["maxmemory"] for name in empty.names} == {160 << 20}
+    assert "nothing was changed" in empty.deploy()
+
+    empty.pods.write(*plain)
+    empty.deploy("--allow", "disconnects-clients")
+    assert are_open() == {False}
+    assert {empty.at(name).info()["maxmemory"] for name in empty.names} == {0}
+    assert everywhere(empty, "kept")

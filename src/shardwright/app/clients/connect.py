@@ -57,6 +57,7 @@ class Connection(TypedDict):
     user: str
     password: NotRequired[str]
     password_needed: bool
+    sentinels_open: NotRequired[bool]
     tls: bool
     ca: NotRequired[str]
     certificate: NotRequired[str]
@@ -150,6 +151,8 @@ def _connection(
         connection["sockets"] = _sockets(environment, _url_login(user.name, password))
     if password is not None:
         connection["password"] = password.reveal()
+    if spec.security.open_sentinels:
+        connection["sentinels_open"] = True
     if tls is not None and ca:
         connection["ca"] = os.path.relpath(ca)
         if tls.auth_clients is AuthClients.YES and not tls.ca and not tls.secret:

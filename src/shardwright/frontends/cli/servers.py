@@ -89,7 +89,10 @@ def connect(environment: str, name: str | None, reveal: bool, as_json: bool) -> 
         echo_data(f"clients on a server's host can use its socket: {urls}", err=True)
     if spec.sentinel is not None:
         echo(f"these are Sentinels: clients ask them for the primary {spec.sentinel.primary_name}", err=True)
-        needs = [*(["the login"] if needs_password else []), *(["TLS"] if spec.tls is not None else [])]
+        is_open = spec.security.open_sentinels
+        if is_open:
+            echo("the Sentinels are open: clients need the login only for the servers", err=True)
+        needs = [*(["the login"] if needs_password and not is_open else []), *(["TLS"] if spec.tls is not None else [])]
         if needs:
             echo(f"clients need {' and '.join(needs)} twice: for the Sentinels, and for the servers", err=True)
     if proxies:

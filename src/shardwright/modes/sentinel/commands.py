@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
 
+from shardwright.model.auth_state import DEFAULT
 from shardwright.model.login import Login
 from shardwright.model.plan import Configure, ForceFullResync, Promote, Replicate, Step
 from shardwright.model.seat import Seat
@@ -148,7 +149,9 @@ def password_commands(step: Step, name: str, security: Security) -> tuple[Comman
         case AdmitPassword() | RetirePassword(closing=True):
             return admit_commands(security)
         case SetUsers(users=names):
-            return users.set_commands(sentinel_security(security), names)
+            # Clients that came without a password must not get the new rights of `default`.
+            closing = (*admit_commands(security), ("CLIENT", "KILL", "USER", DEFAULT)) if DEFAULT in names else ()
+            return *closing, *users.set_commands(sentinel_security(security), names)
         case LimitUsers(users=names):
             return users.limit_commands(sentinel_security(security), names)
         case TellPassword():

@@ -24,7 +24,7 @@ from shardwright.modes.sentinel.control.observe import observe
 from shardwright.modes.sentinel.domain_losses import domain_losses
 from shardwright.modes.sentinel.living_members import living_topology, obstacle
 from shardwright.modes.sentinel.processes import processes
-from shardwright.modes.sentinel.sentinel_users import sentinel_security
+from shardwright.modes.sentinel.sentinel_users import sentinel_member_lines
 from shardwright.modes.sentinel.topology import SENTINEL, Topology, place
 from shardwright.modes.sentinel.vanished_servers import vanished_servers
 from shardwright.ports import Transport
@@ -137,7 +137,7 @@ class SentinelMode:
     def member_lines(self, running: Collection[Users]) -> UserLines:
         """See `Mode.member_lines`."""
         security = self.spec.security
-        return {SERVER: member_lines(security, running), SENTINEL: member_lines(sentinel_security(security), running)}
+        return {SERVER: member_lines(security, running), SENTINEL: sentinel_member_lines(security, running)}
 
     def admit_sentinels(self, context: RunContext) -> None:
         """See `Mode.admit_sentinels`."""

@@ -80,7 +80,8 @@ def _sentinel_configuration(spec: ClusterSpec, home: Home) -> str:
 
     It does not name the primary: a command sets that once the Sentinel runs.
     """
-    password = spec.security.password if spec.security.default.enabled else None
+    security = sentinel_security(spec.security)
+    password = security.password if security.default.enabled and not security.open_sentinels else None
     login = sentinel_login(spec.security)
     values = {
         "own": file_quoting.directive,
@@ -90,7 +91,7 @@ def _sentinel_configuration(spec: ClusterSpec, home: Home) -> str:
         "announce": home.announce or home.address,
         "port": home.ports["client"],
         "tls": tls_values(spec, home),
-        "protected": spec.security.requires_login or is_only_on_loopback(spec, home),
+        "protected": security.requires_login or is_only_on_loopback(spec, home),
         "data": home.data,
         "pidfile": home.pidfile,
         "log": home.log,
@@ -98,6 +99,6 @@ def _sentinel_configuration(spec: ClusterSpec, home: Home) -> str:
         "password": password.reveal() if password is not None else "",
         "login_user": login.user if login else "",
         "login_password": login.password.reveal() if login else "",
-        "users": [*users.lines(sentinel_security(spec.security))],
+        "users": [*users.lines(security)],
     }
     return render("server/sentinel.conf.j2", values)

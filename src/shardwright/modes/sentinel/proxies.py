@@ -11,6 +11,7 @@ from shardwright.modes.sentinel.topology import PROXY, SENTINEL, Topology
 from shardwright.rendering import render
 from shardwright.spec.checks.sentinel import PORT_DISTANCE
 from shardwright.spec.model import ClusterSpec
+from shardwright.spec.model.sidecars import IDLE_SECONDS
 from shardwright.spec.model.tls import AuthClients
 
 CLIENTS = 10_000
@@ -30,7 +31,9 @@ def proxies(spec: ClusterSpec, topology: Topology) -> tuple[Process, ...]:
 def _reloads(spec: ClusterSpec, topology: Topology, home: Home) -> Reloads:
     """A proxy of release 0.4 can't reload. It keeps running until the spec changes it, so an upgrade cuts no client."""
     earlier = sha256(_script("haproxy-0.4", spec, topology, home).encode()).hexdigest()
-    return Reloads(_restart_key(spec, home), earlier if spec.tls is None else "")
+    assert spec.haproxy is not None
+    may_stay = spec.tls is None and spec.haproxy.timeout == IDLE_SECONDS
+    return Reloads(_restart_key(spec, home), earlier if may_stay else "")
 
 
 def _restart_key(spec: ClusterSpec, home: Home) -> str:
@@ -55,6 +58,8 @@ def _script(template: str, spec: ClusterSpec, topology: Topology, home: Home) ->
         "in_pod": spec.kubernetes is not None,
         "restart_key": _restart_key(spec, home),
         "down_after": spec.sentinel.down_after,
+        # Another spelling of the default would replace the pods of earlier releases.
+        "timeout": "1d" if spec.haproxy.timeout == IDLE_SECONDS else f"{spec.haproxy.timeout}s",
         "ca": home.ca,
         "certificate": home.certificate,
         "certificate_digest": home.certificate_digest,

@@ -2,13 +2,16 @@
 
 from __future__ import annotations
 
+from collections.abc import Collection
 from dataclasses import replace
 
 from shardwright.engines.acl_roles import Role, grants
-from shardwright.model.auth_state import DEFAULT
+from shardwright.model.auth_state import DEFAULT, AuthState
 from shardwright.model.login import Login
-from shardwright.server.users import Users
-from shardwright.spec.model import Security
+from shardwright.server.accounts import User
+from shardwright.server.logins import accepted, valid
+from shardwright.server.users import Users, member_lines
+from shardwright.spec.model import Security, UserSpec
 
 EXPORTER_RULES = (
     "+info",
@@ -44,7 +47,34 @@ _COMMANDS = frozenset(
 def sentinel_security(security: Security) -> Security:
     """The users and passwords that Sentinels get."""
     security = replace(security, denials=())
+    if security.open_sentinels:
+        security = replace(security, open=True, users=(UserSpec(DEFAULT, Role.APP), *security.others))
     return replace(security, users=tuple(replace(u, rules=_RULES.get(u.role, CLIENT_RULES)) for u in security.users))
+
+
+def sentinel_member_lines(security: Security, running: Collection[Users]) -> list[str]:
+    """`member_lines` for the files of Sentinels. A line for `default` would close open ones."""
+    lines = member_lines(sentinel_security(security), running)
+    return [line for line in lines if not security.open_sentinels or line.split()[1] != DEFAULT]
+
+
+def needs_no_password(user: User) -> bool:
+    """Whether anyone can act as this user."""
+    return user.active and user.open
+
+
+def sentinel_standing(found: Users, security: Security) -> AuthState:
+    """Which logins a Sentinel with these users accepts, compared with `cluster.yml`."""
+    wanted, default = sentinel_security(security), found[DEFAULT]
+    standing = accepted(reworded(found, wanted), wanted)
+    if security.open_sentinels:
+        # `default` gets no password. One that it still has goes with a restart, and its rights stay until then.
+        to_limit = standing.to_limit if needs_no_password(default) else standing.to_limit - {DEFAULT}
+        return replace(standing, takes=valid(security), unnamed=0, to_limit=to_limit)
+    if wanted.default.rules == _ALL and _grants(default.rules) == _grants(" ".join(CLIENT_RULES)):
+        # It was open. The others can't log in as `default` before that has its rights again.
+        return replace(standing, to_set=standing.to_set | {DEFAULT}, to_limit=standing.to_limit - {DEFAULT})
+    return standing
 
 
 def sentinel_login(security: Security) -> Login | None:

@@ -7,8 +7,10 @@ from __future__ import annotations
 
 from shardwright.spec.checks.draft import Draft
 from shardwright.spec.checks.hosts import all_local, ports_of
+from shardwright.spec.checks.security import is_given
 from shardwright.spec.model import SentinelSpec, ServiceManager
 from shardwright.spec.schema.document import HostSection, KubernetesSection, SentinelSection
+from shardwright.spec.schema.security import SecuritySection
 
 PORT_DISTANCE = 20_000
 """Distance from a server's port to the port of the Sentinel next to it: usually 6379 and 26379."""
@@ -57,6 +59,8 @@ def check(draft: Draft) -> None:
     section = draft.get("sentinel", SentinelSection)
     if section is not None:
         _numbers(draft, section)
+        _times(draft, section)
+        _openness(draft, section)
         _ports(draft, section)
         _pods(draft, section)
 
@@ -74,6 +78,12 @@ def section_of(draft: Draft) -> SentinelSpec | None:
         failover_timeout=section.failover_timeout,
         parallel_syncs=section.parallel_syncs,
     )
+
+
+def is_open(draft: Draft) -> bool:
+    """Whether `sentinel.open` is set."""
+    section = draft.get("sentinel", SentinelSection)
+    return section is not None and section.open
 
 
 def serverless_ports(draft: Draft, host: HostSection) -> tuple[int, ...]:
@@ -121,19 +131,45 @@ def _settings(draft: Draft) -> None:
 
 
 def _numbers(draft: Draft, section: SentinelSection) -> None:
-    """Checks for an odd number of Sentinels, a place for each, and a quorum of more than half of them."""
+    """Checks that each Sentinel has a place, and that they can reach their quorum."""
     count, replicas = section.count, draft.number("replicas")
     if count % 2 == 0:
-        hint = f"{count} survive the loss of no more Sentinels than {count - 1} do"
-        draft.refuse("sentinels-even", ("sentinel", "count"), str(count), "an odd number, at least 3", hint)
-    elif replicas == 0:
+        found = f"{count}, which survive the loss of no more Sentinels than {count - 1} do"
+        draft.warn("sentinels-even", ("sentinel", "count"), found, "an odd number")
+    if replicas == 0:
         hint = "for one server, write  mode: standalone"
         draft.refuse("sentinels-without-server", ("replicas",), "0 replicas", "a replica that can take over", hint)
     elif replicas is not None and (draft.hosts_complete or draft.on_kubernetes):
         _places(draft, count, 1 + replicas)
-    if section.quorum is not None and not _majority(section) <= section.quorum <= count:
-        wanted = f"{_majority(section)} to {count}: more than half of the Sentinels"
-        draft.refuse("quorum-no-majority", ("sentinel", "quorum"), str(section.quorum), wanted)
+    quorum, at = section.quorum or _majority(section), ("sentinel", "quorum")
+    wanted = f"{_majority(section)} to {count}: more than half of the Sentinels"
+    if quorum > count:
+        draft.refuse("quorum-no-majority", at, str(quorum), wanted, f"{count} Sentinels would never start a failover")
+    elif quorum < _majority(section):
+        found = f"{quorum} of {count}, so a minority of Sentinels with a bad link can have a healthy primary replaced"
+        draft.warn("quorum-no-majority", at, found, wanted)
+
+
+def _times(draft: Draft, section: SentinelSection) -> None:
+    """Warns of times that are too short for a failover, or that look like milliseconds."""
+    if section.down_after > 3_600:
+        found = f"{section.down_after} seconds, not milliseconds: a dead primary is replaced only after that time"
+        draft.warn("down-after-out-of-range", ("sentinel", "down_after"), found, "at most 3600")
+    timeout, at = section.failover_timeout, ("sentinel", "failover_timeout")
+    if timeout < 5:
+        found = f"{timeout} s, so Sentinels may give up a failover that is about to succeed"
+        draft.warn("failover-timeout-out-of-range", at, found, "at least 5")
+    elif timeout > 36_000:
+        found = f"{timeout} seconds, not milliseconds: a failed failover is retried only after twice that time"
+        draft.warn("failover-timeout-out-of-range", at, found, "at most 36000")
+
+
+def _openness(draft: Draft, section: SentinelSection) -> None:
+    """Without any password, Sentinels can't tell clients from each other."""
+    security = draft.get("security", SecuritySection)
+    if section.open and security is not None and not is_given(security.password) and not draft.given("users"):
+        found = "no security.password, so every client can also change the Sentinels"
+        draft.warn("security-open", ("sentinel", "open"), found, "a password for the servers")
 
 
 def _places(draft: Draft, count: int, servers: int) -> None:

@@ -9,8 +9,8 @@ from shardwright.spec.checks.draft import Draft
 from shardwright.spec.checks.hosts import ports_of
 from shardwright.spec.checks.security import is_given
 from shardwright.spec.checks.sentinel import PORT_DISTANCE, serverless_ports
-from shardwright.spec.model.sidecars import IMAGES, Listen, Sidecar
-from shardwright.spec.schema.document import HostSection, SentinelSection, SidecarSection
+from shardwright.spec.model.sidecars import IDLE_SECONDS, IMAGES, Listen, Sidecar
+from shardwright.spec.schema.document import HaproxySection, HostSection, SentinelSection, SidecarSection
 from shardwright.spec.schema.security import SecuritySection, TlsSection
 
 _SENTINEL = "port of a Sentinel"
@@ -59,10 +59,13 @@ def _image(draft: Draft, name: str, section: SidecarSection) -> None:
 def section_of(draft: Draft, name: str) -> Sidecar | None:
     """The section `name` as a value; None if the file has none."""
     section = draft.get(name, SidecarSection)
-    if section is not None and draft.on_kubernetes:
+    if section is None:
+        return None
+    timeout = section.timeout if isinstance(section, HaproxySection) else IDLE_SECONDS
+    if draft.on_kubernetes:
         program = section.program if "program" in section.model_fields_set else IMAGES[name][1]
-        return Sidecar(Listen.HOST, section.port_offset, program, section.image)
-    return Sidecar(Listen(section.listen), section.port_offset, section.program) if section is not None else None
+        return Sidecar(Listen.HOST, section.port_offset, program, section.image, timeout)
+    return Sidecar(Listen(section.listen), section.port_offset, section.program, timeout=timeout)
 
 
 def _user(draft: Draft, name: str) -> None:

@@ -13,7 +13,7 @@ from typing import Any
 
 from shardwright.engines.acl_roles import Role
 from shardwright.engines.reserved_directives import PER_SERVER
-from shardwright.model.auth_state import DEFAULT, MEMBER_PREFIX
+from shardwright.model.auth_state import DEFAULT, MEMBER_PREFIX, STAND_IN
 from shardwright.model.login import Login
 from shardwright.model.secret import Secret
 from shardwright.model.server_modules import Module
@@ -241,6 +241,7 @@ class Security:
     only one of these. `users` are the users in `cluster.yml`; `default` is among them only if its rights are limited.
     `identity` tells this deployment from all others that its members can reach; empty if nothing does.
     `denials` are the rules for disabled commands, such as ``-keys``. `default` has them even if it is not in `users`.
+    `open_sentinels`: servers have passwords, but Sentinels answer look-ups without one.
     """
 
     password: Secret | None = None
@@ -253,6 +254,7 @@ class Security:
     identity: str = ""
     has_sentinels: bool = False
     denials: tuple[str, ...] = ()
+    open_sentinels: bool = False
 
     @property
     def default(self) -> UserSpec:
@@ -302,7 +304,8 @@ class Security:
     def member_users(self) -> tuple[UserSpec, ...]:
         """The users that servers have beyond those of `cluster.yml`: see `member_user`."""
         roles = (Role.REPLICATION, Role.SENTINEL) if self.has_sentinels else (Role.REPLICATION,)
-        return tuple(user for user in map(self.member_user, roles) if user.name.startswith(MEMBER_PREFIX))
+        users = dict.fromkeys((*map(self.member_user, roles), self._first(Role.OPERATOR)))
+        return tuple(user for user in users if user.name.startswith(MEMBER_PREFIX))
 
     def member_user(self, role: Role) -> UserSpec:
         """The user that replicas or Sentinels log in as.
@@ -320,11 +323,19 @@ class Security:
     @property
     def logins(self) -> tuple[Login, ...]:
         """All known logins. The first are the most likely to have the right to change a server."""
-        users = (self._first(Role.OPERATOR), self.default, *self.others)
+        users = [self._first(Role.OPERATOR), self.default, *self.others]
+        if self.has_sentinels:
+            users.append(self._stand_in)  # an earlier deploy may have opened them
         return tuple(dict.fromkeys(login for user in users for login in user.logins))
 
+    @property
+    def _stand_in(self) -> UserSpec:
+        rules = ("~*", "&*", "+@all", *self.denials)
+        return replace(self.default, name=STAND_IN, role=Role.OPERATOR, rules=rules, hashes=())
+
     def _first(self, role: Role) -> UserSpec:
-        return next((user for user in self.others if user.role is role and user.valid), self.default)
+        usual = self._stand_in if role is Role.OPERATOR and self.open_sentinels else self.default
+        return next((user for user in self.others if user.role is role and user.valid), usual)
 
 
 @dataclass(frozen=True, slots=True)

@@ -7,6 +7,7 @@ from enum import StrEnum
 
 EXPORTER = "/usr/bin/prometheus-redis-exporter"
 HAPROXY = "/usr/sbin/haproxy"
+IDLE_SECONDS = 86_400
 PACKAGES = {EXPORTER: "prometheus-redis-exporter", HAPROXY: "haproxy"}
 """The Debian packages of programs."""
 IMAGES = {
@@ -32,12 +33,14 @@ class Sidecar:
         port_offset: its port minus the client port of its server.
         program: its path on the hosts, or in its image.
         image: its image; empty on hosts.
+        timeout: seconds after which a proxy closes an idle connection; 0 for never.
     """
 
     listen: Listen
     port_offset: int
     program: str
     image: str = ""
+    timeout: int = IDLE_SECONDS
 
     def address(self, host: str) -> str:
         """The IP address that it listens on. `host` is the address of its host."""

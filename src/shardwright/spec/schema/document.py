@@ -22,7 +22,7 @@ from shardwright.spec.model import (
     ServiceManager,
     Transport,
 )
-from shardwright.spec.model.sidecars import EXPORTER, HAPROXY, Listen
+from shardwright.spec.model.sidecars import EXPORTER, HAPROXY, IDLE_SECONDS, Listen
 from shardwright.spec.schema.expose import ExposeSection
 from shardwright.spec.schema.firewall import FirewallSection
 from shardwright.spec.schema.modules import ModuleSection
@@ -275,6 +275,10 @@ class KubernetesSection(Section):
     imagePullSecrets: list[str] = Field(default=[], description="names of Secrets")
 
 
+_MOST_SECONDS = 2**31 // 1000
+"""Sentinels and haproxy read their times as milliseconds, in 32 bits."""
+
+
 class SentinelSection(Section):
     """The Sentinels that watch a primary. Times are whole seconds."""
 
@@ -282,20 +286,21 @@ class SentinelSection(Section):
         default="", description="what clients ask the Sentinels for"
     )
     count: Annotated[int, _between(3, 99, "sentinels-out-of-range", "Sentinels")] = Field(
-        default=3, description="Sentinels, an odd number"
+        default=3, description="Sentinels, best an odd number"
     )
-    quorum: Annotated[int, _between(2, 99, "quorum-out-of-range", "Sentinels")] | None = Field(
+    quorum: Annotated[int, _between(1, 99, "quorum-out-of-range", "Sentinels")] | None = Field(
         default=None, description="Sentinels that must agree that the primary is down"
     )
-    down_after: Annotated[int, _between(1, 3_600, "down-after-out-of-range", "seconds")] = Field(
+    down_after: Annotated[int, _between(1, _MOST_SECONDS, "down-after-out-of-range", "seconds")] = Field(
         default=10, description="seconds without an answer after which a server counts as down"
     )
-    failover_timeout: Annotated[int, _between(5, 36_000, "failover-timeout-out-of-range", "seconds")] = Field(
+    failover_timeout: Annotated[int, _between(1, _MOST_SECONDS, "failover-timeout-out-of-range", "seconds")] = Field(
         default=15, description="seconds that one failover may take"
     )
-    parallel_syncs: Annotated[int, _between(1, 99, "parallel-syncs-out-of-range", "replicas")] = Field(
+    parallel_syncs: Annotated[int, _between(1, 2**31 - 1, "parallel-syncs-out-of-range", "replicas")] = Field(
         default=1, description="replicas that switch to a new primary at the same time"
     )
+    open: bool = Field(default=False, description="whether clients may look up the primary without a password")
 
 
 class SidecarSection(Section):
@@ -330,6 +335,9 @@ class HaproxySection(SidecarSection):
         default=10_000, description="port of a proxy minus port of the server beside it"
     )
     program: PathText = Field(default=HAPROXY, description="path of haproxy on the hosts")
+    timeout: Annotated[int, _between(0, _MOST_SECONDS, "proxy-timeout-out-of-range", "seconds")] = Field(
+        default=IDLE_SECONDS, description="seconds after which an idle connection is closed; 0 for never"
+    )
 
 
 class SpecSection(Section):

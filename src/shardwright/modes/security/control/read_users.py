@@ -5,7 +5,7 @@ Read-only; keeps no password.
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 
 from shardwright.model.auth_state import DEFAULT, REPLICA
 from shardwright.model.login import Login
@@ -37,9 +37,15 @@ def with_other_password(accounts: Mapping[Seat, Accounts], login: Login | None) 
     return frozenset(seat for seat, found in accounts.items() if found.login_hash != wanted)
 
 
-def old_password_findings(seats: Sequence[Seat], rotation: Rotation) -> Iterator[Finding]:
-    """Findings about the previous and retired passwords of all users, from attempts to log in with them."""
+def old_password_findings(
+    members: Sequence[Seat], rotation: Rotation, open_members: Collection[Seat] = ()
+) -> Iterator[Finding]:
+    """Findings about the previous and retired passwords of all users, from attempts to log in with them.
+
+    On `open_members`, `default` is meant to accept any password.
+    """
     for user in (rotation.security.default, *rotation.security.others):
+        seats = [seat for seat in members if user.name != DEFAULT or seat not in open_members]
         field = "security" if user.name == DEFAULT else f"users.{user.name}"
         if user.retired is not None:
             yield from retired_findings(seats, rotation.try_login(Login(user.retired, user.name), seats)[0], field)

@@ -13,6 +13,7 @@ from shardwright.modes.security.control.read_users import old_password_findings,
 from shardwright.modes.security.password_findings import standing_findings
 from shardwright.modes.security.user_findings import Told, administrators, exposed, unread, user_findings
 from shardwright.modes.security.wide_rights import hello_publishers
+from shardwright.modes.sentinel.control.open_sentinels import still_closed
 from shardwright.modes.sentinel.control.sentinel_passwords import read_sentinels
 from shardwright.modes.sentinel.sentinel_users import sentinel_login
 from shardwright.modes.sentinel.state import State
@@ -40,7 +41,8 @@ def check_passwords(
         yield from exposed(topology.name, {seat: view.at for seat, view in state.servers.items()}, told)
     if context.security.closed and rotation is not None:
         if old_passwords:
-            yield from old_password_findings((*state.servers, *state.sentinels), rotation)
+            open_members = state.sentinels if context.security.open_sentinels else ()
+            yield from old_password_findings((*state.servers, *state.sentinels), rotation, open_members)
         sentinels = read_sentinels(state.sentinels, rotation)
         yield from _logins(topology, rotation.survey(state.servers).standings, sentinels.standings, rotation)
         yield from unread(state.sentinels, sentinels.standings, context.security)
@@ -79,10 +81,17 @@ def _logins(
     for seat in (seat for seat, one in sentinels.items() if not one.replicates):
         text = f"{seat} does not log in to other Sentinels as cluster.yml specifies (sentinel-user, sentinel-pass)"
         found.append(Finding("user-unlike", Severity.WARNING, seat.name, text, "run a deploy: it sets them"))
+    for seat in still_closed(sentinels, rotation):
+        text = f"{seat} rejects clients without a password, but cluster.yml has sentinel.open"
+        found.append(Finding("user-unlike", Severity.ERROR, seat.name, text, "run a deploy: it restarts the Sentinel"))
     yield from found
     if servers and not found and rotation.security.requires_login:
         text = (
             f"{len(servers)} servers and {len(sentinels)} Sentinels accept the password, and reject clients without it"
         )
         text = "the server accepts the password, and rejects clients without it" if topology.standalone else text
+        if rotation.security.open_sentinels:
+            text = (
+                f"{len(servers)} servers need the password; without it, {len(sentinels)} Sentinels allow only look-ups"
+            )
         yield Finding("passwords-alike", Severity.OK, topology.name, text)

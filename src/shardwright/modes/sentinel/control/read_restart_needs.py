@@ -9,6 +9,7 @@ from shardwright.model.seat import Seat
 from shardwright.model.start_state import StartState
 from shardwright.modes.run_context import RunContext
 from shardwright.modes.sentinel.control.observe import observe
+from shardwright.modes.sentinel.control.open_sentinels import still_closed
 from shardwright.modes.sentinel.state import SentinelView, State
 from shardwright.modes.sentinel.topology import Topology
 from shardwright.modes.settings.control import read_restart_needs as shared
@@ -22,6 +23,7 @@ from shardwright.modes.settings.restart_needs import (
 
 NEW_CERTIFICATE = ("it reads its new certificate at the start",)
 NEW_TLS = ("it reads its new TLS settings at the start",)
+OPENS = ("it opens to clients without a password at the start",)
 
 
 @dataclass
@@ -29,9 +31,11 @@ class RestartNeeds(shared.RestartNeeds):
     """What a run knows about the processes of servers and Sentinels.
 
     `old_certificates` has the Sentinels that do not present the certificate from `cluster.yml` for their host.
+    `closed_runs` has the run IDs of those that are `still_closed`.
     """
 
     old_certificates: Collection[Seat] = ()
+    closed_runs: Collection[str] = ()
 
     def add(self, topology: Topology, state: State) -> State:
         """A copy of `state` with `outdated`, `refused` and `memory` filled in."""
@@ -50,6 +54,8 @@ class RestartNeeds(shared.RestartNeeds):
             return reasons
         if start.reason:
             return (start.reason,)
+        if view.run_id in self.closed_runs:
+            return OPENS
         if seat in self.old_certificates:
             return NEW_CERTIFICATE
         return NEW_TLS if start.rewritten and "tls-port" in start.lines else ()
@@ -71,7 +77,14 @@ def restart_needs(topology: Topology, state: State, context: RunContext) -> tupl
         state = observe(topology, context.transport)
     writes_files = context.certificates is not None and context.certificates.writes_files
     old = _old_certificates(state, context) if writes_files else ()
-    return topology, state, RestartNeeds(starts, told, old_certificates=old)
+    closed_runs = [state.sentinels[seat].run_id for seat in _opening(state, context)]
+    return topology, state, RestartNeeds(starts, told, old_certificates=old, closed_runs=closed_runs)
+
+
+def _opening(state: State, context: RunContext) -> Collection[Seat]:
+    """The Sentinels that a restart opens. That needs their new files."""
+    writes_files = context.rotation is not None and context.rotation.writes_files
+    return still_closed(state.sentinels, context.rotation) if writes_files else ()
 
 
 def _old_certificates(state: State, context: RunContext) -> tuple[Seat, ...]:
@@ -81,6 +94,7 @@ def _old_certificates(state: State, context: RunContext) -> tuple[Seat, ...]:
 def outdated_by_view(topology: Topology, state: State, context: RunContext) -> State:
     """Mark servers and Sentinels that need a restart according to their own views. For plans that are only shown."""
     outdated: dict[Seat, tuple[str, ...]] = dict.fromkeys(_old_certificates(state, context), NEW_CERTIFICATE)
+    outdated |= dict.fromkeys(_opening(state, context), OPENS)
     outdated |= {seat: why for seat, view in state.servers.items() if (why := reasons_by_view(topology, view))}
     for seat, view in state.sentinels.items():
         if not has_wanted_version(topology, view):

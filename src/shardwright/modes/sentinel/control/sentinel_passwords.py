@@ -11,7 +11,7 @@ from dataclasses import dataclass, replace
 
 from shardwright.engines.acl_roles import Role
 from shardwright.errors import ApplyError
-from shardwright.model.auth_state import OPERATOR, AuthState, Credential
+from shardwright.model.auth_state import DEFAULT, OPERATOR, STAND_IN, AuthState, Credential
 from shardwright.model.hazard_kind import HazardKind
 from shardwright.model.plan import Hazard, Phase, Until, steps_of
 from shardwright.model.progress import PhaseProgress
@@ -23,14 +23,22 @@ from shardwright.modes.run_context import RunContext
 from shardwright.modes.security.control.password_rotation import Rotation, Survey, refused
 from shardwright.modes.security.password_phases import can_use_later
 from shardwright.modes.sentinel.commands import PASSWORDS_ASKED, SAVE_SENTINEL, password_commands
-from shardwright.modes.sentinel.sentinel_users import reworded, sentinel_login, sentinel_security
+from shardwright.modes.sentinel.control.open_sentinels import still_closed
+from shardwright.modes.sentinel.sentinel_users import sentinel_login, sentinel_standing
 from shardwright.modes.sentinel.topology import Topology
 from shardwright.server.commands import REWRITE_CONFIGURATION, SAVE_USERS
-from shardwright.server.logins import accepted, is_previous_login, listed_users, valid
+from shardwright.server.logins import is_previous_login, listed_users, valid
 from shardwright.server.replies import parse_settings
 from shardwright.spec.model import Security
 
 LIMIT = 10.0
+_CLOSING = (
+    "the Sentinels need no password now; clients that send it only to servers would no longer find the primary. "
+    "To keep them, write  sentinel: {open: true}"
+)
+_OPENING = (
+    "the Sentinels need a password now; once they are open, clients that send them one without a user name get an error"
+)
 
 
 def survey(topology: Topology, rotation: Rotation) -> Survey:
@@ -52,9 +60,9 @@ def read_sentinels(seats: Iterable[Seat], rotation: Rotation) -> Survey:
 
 def _standing(replies: Sequence[Reply], security: Security) -> AuthState:
     member = security.member_user(Role.SENTINEL)
-    security, login = sentinel_security(security), sentinel_login(security)
+    login = sentinel_login(security)
     assert login is not None
-    found = accepted(reworded(listed_users(replies), security), security)
+    found = sentinel_standing(listed_users(replies), security)
     used = parse_settings(replies[1])
     uses = (used.get("sentinel-user", ""), used.get("sentinel-pass")) == (login.user, login.password.reveal())
     uses_previous = is_previous_login(member, used.get("sentinel-user", ""), used.get("sentinel-pass", ""))
@@ -84,7 +92,9 @@ def admitting_phases(
 def retiring_phases(found: Mapping[Seat, AuthState], rotation: Rotation) -> Iterator[Phase]:
     """Make all Sentinels refuse retired passwords, and clients without a password."""
     old = {Credential.RETIRED, Credential.NOTHING} if valid(rotation.security) else set()
-    if steps := tuple(RetirePassword(seat, closing=one.open) for seat, one in found.items() if old & one.takes):
+    # A step that sets `default` gives it a password, too.
+    left = {seat: one for seat, one in found.items() if not (one.open and DEFAULT in one.to_set)}
+    if steps := tuple(RetirePassword(seat, closing=one.open) for seat, one in left.items() if old & one.takes):
         yield Phase("let Sentinels refuse the old password", steps, Until.LOGGED_IN, LIMIT)
     if limits := tuple(LimitUsers(seat, tuple(sorted(one.to_limit))) for seat, one in found.items() if one.to_limit):
         yield Phase("limit the users of Sentinels", limits, Until.LOGGED_IN, LIMIT)
@@ -131,12 +141,16 @@ def forecast(topology: Topology, context: RunContext) -> Forecast:
     transport = rotation.transport_with_working_logins(
         replace(servers, entered={**servers.entered, **sentinels.entered})
     )
-    text = "the Sentinels need no password now; clients that send it only to servers would no longer find the primary"
+    hazards = []
+    if sentinels.open and not servers.open:
+        hazards.append(Hazard(HazardKind.DISCONNECTS_CLIENTS, topology.name, _CLOSING))
+    if any(default.active for default in still_closed(sentinels.standings, rotation).values()):
+        hazards.append(Hazard(HazardKind.DISCONNECTS_CLIENTS, topology.name, _OPENING))
     return Forecast(
         replace(context, transport=transport, closing=servers.open),
         (*first, *waiting),
         (*retiring_phases(sentinels.standings, rotation), *after),
-        (Hazard(HazardKind.DISCONNECTS_CLIENTS, topology.name, text),) if sentinels.open and not servers.open else (),
+        tuple(hazards),
     )
 
 
@@ -161,12 +175,12 @@ def admit(topology: Topology, context: RunContext, rotation: Rotation, *, before
 
 
 def _save_added_user(topology: Topology, context: RunContext) -> None:
-    """If Sentinels are to log in as the user that `adopt` has added, have the servers save it in their own files.
+    """If Sentinels are to log in as a user that we have added, have the servers save it in their own files.
 
     Otherwise a server that restarts before its takeover would count as down. Each failover rewrites these files, too.
     """
     login = sentinel_login(context.security)
-    if login is None or login.user != OPERATOR:
+    if login is None or login.user not in (OPERATOR, STAND_IN):
         return
     context.require_lock()
     unsaved = dict.fromkeys(topology.all_servers, "")
@@ -174,7 +188,9 @@ def _save_added_user(topology: Topology, context: RunContext) -> None:
         answers = context.transport.ask(dict.fromkeys(unsaved, (command,)), timeout=LIMIT)
         unsaved = {seat: refusal for seat, answer in answers.items() if (refusal := refusal_of(answer))}
     for seat, refusal in unsaved.items():
-        PhaseProgress(context.progress, "save the users").tell(f"{seat} would lose {OPERATOR} at a restart: {refusal}")
+        PhaseProgress(context.progress, "save the users").tell(
+            f"{seat} would lose {login.user} at a restart: {refusal}"
+        )
 
 
 def retire(topology: Topology, context: RunContext, rotation: Rotation) -> None:
