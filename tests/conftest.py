@@ -8,13 +8,15 @@ import signal
 
 import pytest
 from hypothesis import HealthCheck, settings
-from tests.kit import durations
+from tests.kit import durations, outcomes
 from tests.kit.lab.fence import mark_clients
 from tests.kit.scheduling import ByGroup, longest_first, parse_part, share_of, shuffled
 from xdist.remote import Producer
 from xdist.scheduler.protocol import Scheduling
 
 from shardwright.model.masking import forget_secrets
+
+PASSED = pytest.StashKey[set[str]]()
 
 # pytest shows the values of a failed `assert` only in test files, and in these modules.
 pytest.register_assert_rewrite(
@@ -70,6 +72,7 @@ def pytest_addoption(parser: pytest.Parser) -> None:
     """Lets a run have the tests that take too long for every run, and only a part of its tests."""
     parser.addoption("--long", action="store_true", help="also run the tests marked `long`")
     parser.addoption("--part", type=parse_part, metavar="K/N", help="run part K of N parts of about equal time")
+    parser.addoption("--since", metavar="COMMIT", help="run only the tests that have not passed since this commit")
     parser.addoption("--shuffle", type=int, metavar="SEED", help="run the groups of tests in a random order")
 
 
@@ -85,6 +88,9 @@ def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item
     if part := config.getoption("--part"):
         share = share_of(part, seconds)
         seconds = {test: duration for test, duration in seconds.items() if test in share}
+    # The parts stay the same while their tests pass.
+    passed = set(getattr(config, "workerinput", {}).get("passed") or config.stash.get(PASSED, ()))
+    seconds = {test: duration for test, duration in seconds.items() if test not in passed}
     config.hook.pytest_deselected(items=[item for item in items if item.nodeid not in seconds])
     by_id = {item.nodeid: item for item in items}
     order = list(seconds)
@@ -93,6 +99,12 @@ def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item
     elif hasattr(config, "workerinput"):
         order = longest_first(seconds)
     items[:] = [by_id[test] for test in order]
+
+
+@pytest.hookimpl(optionalhook=True)
+def pytest_configure_node(node) -> None:
+    """All workers must choose the same tests, while other sections add outcomes."""
+    node.workerinput["passed"] = sorted(node.config.stash.get(PASSED, ()))
 
 
 def pytest_collection_finish() -> None:
@@ -118,6 +130,10 @@ def pytest_configure(config: pytest.Config) -> None:
     gc.set_threshold(20_000)
     if not hasattr(config, "workerinput"):
         config.pluginmanager.register(EarlyFailures(config))
+        if commit := config.getoption("--since"):
+            config.stash[PASSED] = outcomes.passed_since(config.rootpath, commit)
+        if config.getoption("--long"):
+            config.pluginmanager.register(outcomes.Recorder(config.rootpath))
         if os.environ.get(durations.UPDATE):
             config.pluginmanager.register(durations.Recorder(config.rootpath))
 

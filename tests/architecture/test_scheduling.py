@@ -57,7 +57,7 @@ SECONDS = {
 @pytest.fixture
 def project(tmp_path: Path) -> Path:
     shutil.copytree(ROOT / "tests/kit/lab", tmp_path / "tests/kit/lab")
-    for name in ("conftest.py", "kit/__init__.py", "kit/durations.py", "kit/scheduling.py"):
+    for name in ("conftest.py", "kit/__init__.py", "kit/durations.py", "kit/outcomes.py", "kit/scheduling.py"):
         shutil.copy(ROOT / "tests" / name, tmp_path / "tests" / name)
     for name, text in (("engine/test_story.py", STORY), ("integration/test_shared.py", SHARED)):
         (tmp_path / "tests" / name).parent.mkdir()
