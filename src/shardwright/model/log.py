@@ -17,6 +17,8 @@ class LogLine:
     time: int
     source: Seat
     text: str
+    in_logfile: bool = False
+    """Whether it is from the file that `settings` names. Its server then has two logs."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -141,10 +141,11 @@ def test_an_inspection_follows_links_of_a_user_only_to_their_own_files(host: Hos
 def test_a_log_is_not_a_file_of_root(host: Host, reader: str) -> None:
     log = host.theirs / "23090.log"
     scripts = {
-        "logs": f"{with_library('logs.sh')}\nlast_lines +0000 {host.theirs} 10 0 23090",
-        "follow": f"{with_library('logs.sh')}\nsleep() {{ exit; }}; new_lines direct {host.theirs} 23090:0:0",
+        "logs": f"{with_library('logs.sh')}\nlast_lines +0000 {host.theirs}/{{port}}.log 10 0 23090",
+        "follow": f"{with_library('logs.sh')}\nsleep() {{ exit; }}; new_lines direct {host.theirs}/{{port}}.log 23090:0:0",
         "last line": last_line_script(host.blueprint().instances[0]),
-        "failed start": f"{with_library('services.sh')}\nstart_direct false {host.theirs}/%.log /% 23090",
+        "failed start": with_library("reason.sh")
+        + f"{with_library('services.sh')}\nstart_direct false {host.theirs}/%.log /% 23090",
     }
     log.write_text("a line of the server\n")
     assert "a line of the server" in host.run(scripts[reader])[1]

@@ -61,7 +61,8 @@ class LogReader:
 
         lines = self._merged(chain.from_iterable(run_parallel(read, range(len(self._logs)), limit=LOGINS)))
         first = 0 if most is None else max(len(lines) - most, 0)
-        errors = [self._failures[number] for number in sorted(self._failures)]
+        # Both logs of a host that is down fail with the same words.
+        errors = [*{str(error): error for _, error in sorted(self._failures.items())}.values()]
         return Recent(self._cleaned(lines[first:]), first > 0, errors)
 
     def follow(self, warn: Callable[[str], object]) -> Generator[list[LogLine], None, None]:
@@ -115,11 +116,11 @@ class LogReader:
                 return
 
     def _merged(self, lines: Iterable[LogLine]) -> list[LogLine]:
-        """Sorted by time, but each process's lines stay in their order, even if its clock was set back."""
-        by_source: dict[Seat, list[LogLine]] = {}
+        """Sorted by time, but each log's lines stay in their order, even if its clock was set back."""
+        by_source: dict[tuple[Seat, bool], list[LogLine]] = {}
         for line in lines:
             if line.time >= self._query.since:
-                by_source.setdefault(line.source, []).append(line)
+                by_source.setdefault((line.source, line.in_logfile), []).append(line)
         return list(heapq.merge(*(by_source[source] for source in sorted(by_source)), key=lambda line: line.time))
 
     def _cleaned(self, lines: Iterable[LogLine]) -> list[LogLine]:

@@ -50,7 +50,7 @@ def chosen_processes(seats: Mapping[Seat, Sequence[Process]], names: Sequence[st
 @contextmanager
 def _on_hosts(environment: Environment, names: Sequence[str]) -> Iterator[list[Logs]]:
     from shardwright.app.hosts.hosts_over_ssh import open_connections
-    from shardwright.platforms.hosts.control.host_logs import HostLogs
+    from shardwright.platforms.hosts.control.host_logs import logs_of
 
     spec = environment.spec
     ports: dict[str, dict[Seat, int]] = {}
@@ -58,7 +58,8 @@ def _on_hosts(environment: Environment, names: Sequence[str]) -> Iterator[list[L
         port = environment.addresses.endpoint(seat).port + process.ports[process.ready]
         ports.setdefault(seat.host, {})[name] = port
     with open_connections(spec.hosts) as connections:
-        yield [HostLogs(spec, host, ports[host.name], connections) for host in spec.hosts if host.name in ports]
+        hosts = [host for host in spec.hosts if host.name in ports]
+        yield [log for host in hosts for log in logs_of(spec, host, ports[host.name], connections)]
 
 
 @contextmanager

@@ -187,6 +187,7 @@ def _running(
         started=f"{paths.run_of(port)}/config.sha256",
         process=process.name,
         clients=_client_ports(site.spec, port, ports.get("tls", 0)),
+        logfile=site.spec.path_setting("logfile", port) if process.name == SERVER else "",
         reloads=process.reloads(home) if process.reloads is not None else None,
         socket=site.spec.path_setting("unixsocket", port) if process.name == SERVER else "",
     )

@@ -155,6 +155,7 @@ class Instance:
         clients: all ports for clients; empty if the port of `endpoint` is the only one.
         reloads: None if only a restart gives it a new configuration.
         socket: the path of its Unix socket; empty if it has none.
+        logfile: where a server writes its own lines instead, if `settings` says so.
     """
 
     seat: Seat
@@ -169,6 +170,7 @@ class Instance:
     clients: tuple[int, ...] = ()
     reloads: Reloads | None = None
     socket: str = ""
+    logfile: str = ""
 
     @property
     def name(self) -> str:

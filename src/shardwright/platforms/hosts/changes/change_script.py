@@ -49,7 +49,7 @@ from shardwright.platforms.hosts.changes.nodes_conf import CopyNodeLists, Restor
 from shardwright.platforms.hosts.changes.plan import Change
 from shardwright.platforms.hosts.changes.service_commands import data_pattern, log_pattern, restart_calls, start_seconds
 from shardwright.platforms.hosts.firewall.wanted import Names
-from shardwright.platforms.hosts.state.host_questions import dpkg_bounds, engine_bounds, script_text
+from shardwright.platforms.hosts.state.host_questions import dpkg_bounds, engine_bounds, logfiles, script_text
 from shardwright.platforms.hosts.state.marks import mark_of
 from shardwright.platforms.hosts.state.model import HostState
 from shardwright.platforms.hosts.state.parse import parse
@@ -110,6 +110,7 @@ def batch_script(changes: Sequence[Change], blueprint: Blueprint, family: str, l
     names += repository_scripts(family) if any(isinstance(c.action, InstallFromRepository) for c in changes) else ()
     names += ("named_paths.sh",) if blueprint.named_paths else ()
     library = [script_text(name) for name in names]
+    library.append(f"SW_LOGFILES={shlex.quote(logfiles(blueprint.servers))}")
     library += [seed_library(blueprint)] if any(isinstance(c.action, Seed) for c in changes) else []
     library += [marks_library(blueprint)] if any(isinstance(c.action, RenameMark) for c in changes) else []
     if any(isinstance(c.action, FirewallChange) for c in changes):

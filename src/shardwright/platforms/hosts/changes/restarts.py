@@ -153,10 +153,12 @@ def restart_script(blueprint: Blueprint, state: HostState, found: Sequence[Chang
 
 def last_line_script(instance: Instance) -> str:
     """A script that prints the last line of the server's log."""
+    library = "".join(map(host_questions.script_text, ("other_users.sh", "reason.sh")))
+    library += f"SW_LOGFILES={shlex.quote(host_questions.logfiles([instance]))}"
     if instance.log:
-        library = host_questions.script_text("other_users.sh")
-        return f"{library}\nwith_file {shlex.quote(instance.log)} grep -v -e '^>>>' -e '^$' | tail -n 1"
-    return f"{host_questions.script_text('reason.sh')}\nreason {shlex.quote(instance.service)} | tail -n 1"
+        call = shlex.join(("file_log", instance.log, str(instance.endpoint.port)))
+        return f"{library}\n{call} | grep -v -e '^>>>' -e '^$' | tail -n 1"
+    return f"{library}\nreason {shlex.quote(instance.service)} | tail -n 1"
 
 
 def free_space_script(instance: Instance) -> str:

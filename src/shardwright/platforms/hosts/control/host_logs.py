@@ -26,7 +26,7 @@ from shardwright.platforms.hosts.control.lock import ANSWER_SECONDS, HEARTBEAT_S
 from shardwright.platforms.hosts.script_errors import password_rejected, require_run, subject, sudo_rule
 from shardwright.platforms.hosts.state.host_questions import script_text
 from shardwright.server.log_lines import times_in_file
-from shardwright.spec.model import ClusterSpec, HostSpec
+from shardwright.spec.model import NO_LOG, PORT, STANDARD_OUTPUT, ClusterSpec, HostSpec
 
 _DONE = "done"
 _FILE = re.compile(r"file (?P<port>\d+) (?P<inode>\d+) (?P<size>\d+) (?P<modified>\d+) (?P<zone>[+-]\d{4})")
@@ -36,13 +36,18 @@ _UNIT_FIELDS = ("UNIT", "COREDUMP_UNIT", "OBJECT_SYSTEMD_UNIT", "_SYSTEMD_UNIT")
 
 @dataclass
 class HostLogs:
-    """`ports.Logs` for some processes of one host. `ports` has the port that names each of them."""
+    """`ports.Logs` for some processes of one host. `ports` has the port that names each of them.
+
+    With `reads_logfile`, it reads the files that `settings` names, and not the usual logs.
+    """
 
     spec: ClusterSpec
     host: HostSpec
     ports: Mapping[Seat, int]
     connections: Connections
+    reads_logfile: bool = False
     _journal: bool = False
+    _files: bool = False
     _cursor: str = ""
     _since: int = 0
     _places: dict[int, str] = field(default_factory=dict)
@@ -57,11 +62,19 @@ class HostLogs:
     def recent(self, query: LogQuery) -> list[LogLine]:
         """See `ports.Logs.recent`."""
         manager, since = self.spec.service_manager.value, query.since // SECOND
+        copies = 2 if self._repeats_in_syslog else 1
         # With both --lines and --since, older versions of journalctl print the first lines, and not the last.
-        limit = f"--since=@{since}" if query.lines is None else f"--lines={query.lines}"
+        limit = f"--since=@{since}" if query.lines is None else f"--lines={query.lines * copies}"
         journal = shlex.join(["last_entries", *self._unit_options(), limit])
-        arguments = shlex.join(map(str, [HostPaths.of(self.spec).log, query.lines or "", since, *self.ports.values()]))
-        script = f'if uses_journal {manager}; then {journal}; else last_lines "$(zone {manager})" {arguments}; fi'
+        arguments = shlex.join(map(str, [self._pattern, query.lines or "", since, *self.ports.values()]))
+        files = f'last_lines "$(zone {manager})" {arguments}'
+        if not self.reads_logfile:
+            script = f"if uses_journal {manager}; then {journal}; else {files}; fi"
+        elif self._pattern == self._usual_pattern:
+            # Without a journal, the reader of the usual logs has these files.
+            script = f"if uses_journal {manager}; then {files}; else echo {_DONE}; fi"
+        else:
+            script = files
         self._since, self._cursor, self._places = query.since, "", {}
         with closing(self._start(script)) as stream:
             output = self._output(stream, follows=False)
@@ -74,13 +87,27 @@ class HostLogs:
             start = f"--cursor={self._cursor}" if self._cursor else f"--since=@{self._since // SECOND}"
             command = ["new_entries", *self._unit_options(), start]
         else:
-            places = (f"{port}:{self._places.get(port, '0:0')}" for port in self.ports.values())
-            command = ["new_lines", self.spec.service_manager.value, str(HostPaths.of(self.spec).log), *places]
+            places = (f"{port}:{self._places.get(port, '0:0')}" for port in self.ports.values() if self._files)
+            command = ["new_lines", self.spec.service_manager.value, self._pattern, *places]
         with closing(self._start(shlex.join(["while_wanted", str(SILENCE_SECONDS), *command]))) as stream:
             output = self._output(stream, follows=True)
             yield from self._batches(output, newest_first=False)
             yield []
             yield from self._batches(output, newest_first=False)
+
+    @property
+    def _usual_pattern(self) -> str:
+        return f"{HostPaths.of(self.spec).log}/{PORT}.log"
+
+    @property
+    def _pattern(self) -> str:
+        return self.spec.setting("logfile", "") if self.reads_logfile else self._usual_pattern
+
+    @property
+    def _repeats_in_syslog(self) -> bool:
+        """Whether the journal gets a copy of each line of a server through syslog."""
+        has_syslog = self.spec.setting("syslog-enabled", "").lower() == "yes"
+        return has_syslog and self.spec.setting("logfile", "") != NO_LOG
 
     def _units(self) -> dict[str, Seat]:
         return {
@@ -150,11 +177,11 @@ class HostLogs:
             elif line == "sent" and part is not None:
                 if not newest_first:
                     self._places[int(part["port"])] = f"{part['inode']}:{part['size']}"
-                yield _file_lines(seats[int(part["port"])], part, texts)
+                yield _file_lines(seats[int(part["port"])], part, texts, in_logfile=self.reads_logfile)
             elif line in ("journal", "files"):
-                self._journal = line == "journal"
+                self._journal, self._files = line == "journal", line == "files"
             elif line.startswith("unreadable "):
-                raise self._unreadable(f"no permission to read {HostPaths.of(self.spec).log_of(int(line.split()[1]))}")
+                raise self._unreadable(f"no permission to read {self._pattern.replace(PORT, line.split()[1])}")
             elif "not seeing messages from other users" in line:
                 raise self._unreadable("no permission to read the journal of the system")
             elif line.strip():
@@ -168,6 +195,8 @@ class HostLogs:
         if entry["__CURSOR"] == self._cursor:  # journalctl starts at the cursor, and not after it
             return []
         self._cursor = entry["__CURSOR"]
+        if self._repeats_in_syslog and entry.get("_TRANSPORT") == "syslog":
+            return []
         named = (_text(entry.get(name)) for name in _UNIT_FIELDS)
         source = next((units[unit] for unit in named if unit in units), Seat(self.host.name, self.host.name))
         speaker = "" if _text(entry.get("_SYSTEMD_UNIT")) in units else _text(entry.get("SYSLOG_IDENTIFIER"))
@@ -182,6 +211,15 @@ class HostLogs:
     def _unreadable(self, why: str) -> ObservationError:
         hint = "log in as root, as a user with sudo, or as the user who has deployed"
         return ObservationError("log-unreadable", f"{subject(self.host)}: {why}", hint=hint)
+
+
+def logs_of(spec: ClusterSpec, host: HostSpec, ports: Mapping[Seat, int], connections: Connections) -> list[HostLogs]:
+    """The readers for these processes. With `logfile`, the usual logs still have the lines of the guard."""
+    logs = [HostLogs(spec, host, ports, connections)]
+    servers = {seat: port for seat, port in ports.items() if "/" not in seat.name}
+    if servers and spec.setting("logfile", "") not in (*STANDARD_OUTPUT, NO_LOG):
+        logs.append(HostLogs(spec, host, servers, connections, reads_logfile=True))
+    return logs
 
 
 def _lines(stream: Stream, *, heartbeat: bool) -> Iterator[str]:
@@ -207,11 +245,11 @@ def _lines(stream: Stream, *, heartbeat: bool) -> Iterator[str]:
         yield from (line.decode(errors="replace") for line in lines)
 
 
-def _file_lines(source: Seat, part: re.Match[str], texts: list[str]) -> list[LogLine]:
+def _file_lines(source: Seat, part: re.Match[str], texts: list[str], *, in_logfile: bool) -> list[LogLine]:
     zone = part["zone"]
     minutes = int(zone[:3]) * 60 + int(zone[0] + zone[3:])
     times = times_in_file(texts, int(part["modified"]) * SECOND, minutes * 60 * SECOND)
-    return [LogLine(moment, source, text) for moment, text in zip(times, texts, strict=True)]
+    return [LogLine(moment, source, text, in_logfile) for moment, text in zip(times, texts, strict=True)]
 
 
 def _text(value: Any) -> str:

@@ -16,7 +16,7 @@ uses_journal() { # <service manager>
 }
 
 zone() { # <service manager>: shardwright-service starts servers with the caller's TZ, or else in UTC
-  if [ "$1" != direct ] && [ -e /run/openrc/softlevel ]; then date +%z; else TZ=${TZ-} date +%z; fi
+  if uses_journal "$1" || { [ "$1" != direct ] && [ -e /run/openrc/softlevel ]; }; then date +%z; else TZ=${TZ-} date +%z; fi
 }
 
 last_entries() { # <argument of journalctl>...
@@ -24,12 +24,18 @@ last_entries() { # <argument of journalctl>...
   journalctl --no-pager --all -o json "$@" && echo 'done'
 }
 
-last_lines() { # <zone> <directory> <lines, or nothing for all> <since, in seconds> <port>...: the newest file first
-  zone=$1 directory=$2 most=$3 since=$4
+find_log() { # sets `log` to `pattern`, with `port` in the place of each {port}
+  log=$pattern
+  while [ "$log" != "${log#*"{port}"}" ]; do log=${log%%"{port}"*}$port${log#*"{port}"}; done
+}
+
+last_lines() { # <zone> <pattern> <lines, or nothing for all> <since, in seconds> <port>...: the newest file first
+  zone=$1 pattern=$2 most=$3 since=$4
   shift 4
   echo files
   for port in "$@"; do
-    log=$directory/$port.log left=$most
+    find_log
+    directory=${log%/*} left=$most
     if { [ -f "$log" ] && ! with_file "$log" true 2>/dev/null; } || { [ -d "$directory" ] && [ ! -x "$directory" ]; }; then
       echo "unreadable $port"
       continue
@@ -52,6 +58,7 @@ last_lines() { # <zone> <directory> <lines, or nothing for all> <since, in secon
 content() { # <file> <size>
   case $1 in
     *.gz) with_file "$1" gzip -dc ;;
+    *.xz | *.zst | *.bz2) ;; # by a rule that is not ours
     *) with_file "$1" head -c "$2" ;;
   esac
 }
@@ -76,15 +83,16 @@ new_entries() { # <argument of journalctl>...
   exec journalctl --no-pager --all -o json --follow --no-tail "$@"
 }
 
-new_lines() { # <service manager> <directory> <port>:<inode>:<size>...: one loop for all, so that lines do not mix
-  manager=$1 directory=$2
+new_lines() { # <service manager> <pattern> <port>:<inode>:<size>...: one loop for all, so that lines do not mix
+  manager=$1 pattern=$2
   shift 2
   trap exit TERM # between two commands, so that none outlives it
   while :; do
     for place in "$@"; do
       shift
       port=${place%%:*} offset=${place##*:} inode=${place#*:}
-      inode=${inode%:*} log=$directory/$port.log
+      inode=${inode%:*}
+      find_log
       facts=$(stat -L -c '%i %s %Y' "$log" 2>/dev/null) || facts=
       if [ "${facts%% *}" != "$inode" ]; then # rotated: first the rest of the old file
         for file in "$log".[0-9]* "$log"-[0-9]*; do

@@ -1,6 +1,6 @@
 # shellcheck shell=sh
 # Starts and restarts servers with the host's service manager, and finds out why a server did not start. Runs in dash and busybox.
-# It needs other_users.sh. A function that fails prints to stderr: `[code] what it found; hint: what to do`.
+# It needs other_users.sh and reason.sh. A function that fails prints to stderr: `[code] what it found; hint: what to do`.
 
 refuse() { # <code> <what was seen> <remedy>
   printf '[%s] %s; hint: %s\n' "$1" "$2" "$3" >&2
@@ -63,16 +63,13 @@ start_systemd() { # <seconds> <data directory with %> <unit>=<port in hexadecima
   await_systemd "$end" "$data" "$@"
 }
 
-failed_start() { # <unit>: its journal up to the end of a start that failed; fails if none has since `reset-failed`
+failed_start() { # <unit>: its log up to the end of a start that failed; fails if none has since `reset-failed`
   case $(systemctl show -p ActiveState,SubState,NRestarts "$1" | tr '\n' ' ') in
     *ActiveState=failed* | *SubState=auto-restart*) next_start='' ;;
     *NRestarts=[1-9]*) next_start='Scheduled restart job' ;; # systemd is already trying again
     *) return 1 ;;
   esac
-  journalctl -u "$1" -n 9999 -o cat --no-pager 2>/dev/null | awk -v mark="$next_start" '
-    { line[NR] = $0 }
-    mark != "" && index($0, mark) { last = NR }
-    END { for (n = 1; n <= (last ? last : NR); n++) print line[n] }'
+  unit_log "$1" 9999 "$next_start"
 }
 
 await_systemd() { # <end, as of seconds> <data directory with %> <unit>=<port in hexadecimal>...
@@ -87,12 +84,12 @@ await_systemd() { # <end, as of seconds> <data directory with %> <unit>=<port in
         case $why in *'shardwright-guard: ['*) printf '%s\n' "${why##*shardwright-guard: }" >&2; return 1 ;; esac
         printf '%s\n' "$log" | damaged "${data%%%*}${number%.service}${data#*%}" || return 1
         printf '%s\n' "$log" | mistyped "${data%%%*}${number%.service}${data#*%}" || return 1
-        refuse start-failed "$unit ended at once: ${why:-no words in its journal}" "journalctl -u $unit"
+        refuse start-failed "$unit ended at once: ${why:-no words in its journal}" "journalctl -u $unit$(also_logfile "$unit")"
       fi
       if [ "$(seconds)" -ge "$end" ]; then
         listening "${pair##*=}" && break # it loads its data, which takes as long as it takes
         why=$(reason "$unit" | tail -n 1)
-        refuse start-late "$unit does not listen yet${why:+: $why}" "journalctl -u $unit"
+        refuse start-late "$unit does not listen yet${why:+: $why}" "journalctl -u $unit$(also_logfile "$unit")"
       fi
       sleep 0.1 2>/dev/null || sleep 1
     done
@@ -117,12 +114,12 @@ start_direct() { # <control> <log with %> <data directory with %> <port>...
   for port in "$@"; do
     run_script "$control" status "$port" >/dev/null 2>&1 && continue
     log=${logs%%%*}$port${logs#*%}
-    with_file "$log" tail -c 999999 2>/dev/null | damaged "${data%%%*}$port${data#*%}" || return 1
+    file_log "$log" "$port" | damaged "${data%%%*}$port${data#*%}" || return 1
     with_file "$log" tail -n 400 2>/dev/null | mistyped "${data%%%*}$port${data#*%}" || return 1
-    last=$(with_file "$log" tail -n 400 2>/dev/null |
+    last=$(file_log "$log" "$port" | tail -n 400 |
       grep -e 'ASSERTION FAILED' -e '==> .* is not true' -e 'crashed by signal' | tail -n 2)
-    last=$(printf %s "${last:-$(with_file "$log" grep -v '^>>>' 2>/dev/null | tail -n 2)}" | tr '\n' ' ')
-    refuse start-failed "the server on port $port ended at once: ${last:-$said}" "look at the end of $log"
+    last=$(printf %s "${last:-$(file_log "$log" "$port" | grep -v '^>>>' | tail -n 2)}" | tr '\n' ' ')
+    refuse start-failed "the server on port $port ended at once: ${last:-$said}" "look at the end of $log$(also_logfile "$port")"
   done
   printf '%s\n' "$said" >&2
   return 1

@@ -25,6 +25,7 @@ from shardwright.platforms.hosts.firewall.firewalld import PRIORITY
 from shardwright.platforms.hosts.firewall.wanted import Names
 from shardwright.platforms.hosts.repository.channel import pin_paths
 from shardwright.platforms.hosts.state.kernel_settings import USER_NAMESPACES
+from shardwright.spec.model import NO_LOG
 
 REDIS_DEFAULT_PORT = 6379
 OPENSSL = "/usr/bin/openssl"
@@ -110,6 +111,7 @@ def _questions(blueprints: tuple[Blueprint, ...]) -> dict[str, str]:
         "SW_USER": next((b.user.name for b in blueprints if b.user), ""),
         "SW_PATHS": _lines(places),
         "SW_NAMED_PATHS": _lines(f"{named.setting} {named.path}" for named in first.named_paths),
+        "SW_LOGFILES": logfiles(first.servers),
         "SW_ROTATION": first.log_rotation,
         "SW_LABELED": _lines(ours),
         "SW_INSTANCES": _lines(map(_instance, every)),
@@ -132,6 +134,11 @@ def _questions(blueprints: tuple[Blueprint, ...]) -> dict[str, str]:
         "SW_PROGRAMS": _lines(first.programs),
         "SW_PROTECTED": _lines([parent(first.guard), *(parent(i.config) for i in every)]),
     }
+
+
+def logfiles(instances: Iterable[Instance]) -> str:
+    """The value of ``SW_LOGFILES`` for `reason.sh`."""
+    return " ".join(f"{one.endpoint.port}={one.logfile}" for one in instances if one.logfile not in ("", NO_LOG))
 
 
 def data_note_path(blueprint: Blueprint) -> str:
