@@ -8,7 +8,7 @@ from functools import partial
 from itertools import chain
 
 from shardwright.errors import ObservationError
-from shardwright.model.progress import Progress, no_progress
+from shardwright.model.progress import Moment, Progress, ProgressEvent, no_progress
 from shardwright.model.script_output import Output
 from shardwright.model.work import Work
 from shardwright.platforms import file_work
@@ -17,6 +17,10 @@ from shardwright.platforms.hosts.control.connections import Connections
 from shardwright.platforms.hosts.control.slow_changes import in_turn, too_slow, while_working
 from shardwright.platforms.hosts.script_errors import host_error, password_rejected, require_run
 from shardwright.spec.model import ClusterSpec, HostSpec
+
+_WAITS = "waits for "
+_READ_WAITS = "cat /run/shardwright-run*/waits 2>/dev/null"
+"""Prints the note of `await_lock` in `dnf.sh`. Only root installs packages, and its batches run there."""
 
 
 class HostShell:
@@ -66,11 +70,16 @@ class HostShell:
         return f"printf %s {shlex.quote(stdin)} | {bootstrap.COMMAND}"
 
     def _work(self, host: HostSpec) -> list[Work]:
+        """The saves and loads on the host. Also reports a wait for the package manager, which is no work."""
+        script = f"{_READ_WAITS}\n{file_work.work_script(self._data_root)}"
         try:
-            output = self.read(host, file_work.work_script(self._data_root), seconds=file_work.SECONDS)
+            output = self.read(host, script, seconds=file_work.SECONDS)
         except ObservationError:
             return []  # the change itself reports a lost host
-        return file_work.parse_work(host.name, output.lines)
+        notes = [line for line in output.lines if line.startswith(_WAITS)]
+        for note in notes:
+            self.progress(ProgressEvent(Moment.WAITING, host.name, note))
+        return file_work.parse_work(host.name, [line for line in output.lines if line not in notes])
 
     def _try_change(self, host: HostSpec, script: str, attachment: bytes, seconds: float) -> Output:
         if not attachment:

@@ -6,6 +6,7 @@
 
 set -u
 work=$1
+wait_note=$work/waits
 umask 022
 
 line() { printf '%s\t%s\t%s\n' "$1" "$2" "${3:+$(printf %s "$3" | tr '\n\t' '  ')}"; }

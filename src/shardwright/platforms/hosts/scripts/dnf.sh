@@ -4,6 +4,12 @@
 
 locked=200 # the exit code of these functions if another process still uses dnf or rpm
 
+await_lock() { # <the package manager's words>: pauses. A batch leaves them in its directory, where the run's progress finds them.
+  [ -z "${wait_note-}" ] || printf 'waits for another installation: %s\n' "$1" >"$wait_note"
+  sleep 2
+  [ -z "${wait_note-}" ] || rm -f "$wait_note"
+}
+
 dnf_with() { # <argument>...: a broken repository is left out, as it is no harm to the others
   read -r now _ </proc/uptime
   end=$((${now%.*} + patience))
@@ -16,7 +22,7 @@ dnf_with() { # <argument>...: a broken repository is left out, as it is no harm 
     esac
     read -r now _ </proc/uptime
     [ "${now%.*}" -lt "$end" ] || return $locked
-    sleep 1
+    await_lock "$(dnf_complaints)"
   done
 }
 

@@ -14,20 +14,18 @@ apt() { # <seconds> <argument>...: waits for other users of apt and dpkg, not lo
   end=$(($(seconds) + $1))
   shift
   while :; do
-    left=$((end - $(seconds)))
-    [ "$left" -gt 0 ] || left=1
-    said=$(DEBIAN_FRONTEND=noninteractive apt-get -q -y -o "$one_index" -o DPkg::Lock::Timeout="$left" -o Dpkg::Options::=--force-confold \
+    said=$(DEBIAN_FRONTEND=noninteractive apt-get -q -y -o "$one_index" -o DPkg::Lock::Timeout=0 -o Dpkg::Options::=--force-confold \
       -o Acquire::Retries=2 -o Acquire::http::Timeout=20 -o Acquire::https::Timeout=20 "$@" 2>&1 </dev/null) && return 0
     case $said in
       *'Could not get lock'*) ;;
       *'dpkg was interrupted'*) dpkg --force-confold --configure -a >/dev/null 2>&1 </dev/null || break ;;
       *) break ;;
     esac
+    held=$(printf '%s\n' "$said" | grep 'Could not get lock' | tail -n 1)
     if [ "$(seconds)" -ge "$end" ]; then
-      held=$(printf '%s\n' "$said" | grep 'Could not get lock' | tail -n 1)
       refuse apt-locked "${held#E: }" "wait until that process has ended, then run again; its lock was left alone"
     fi
-    sleep 1
+    await_lock "${held#E: }"
   done
   seen=$(complaints)
   refuse apt-failed "apt-get $1: ${seen:-$(printf '%s\n' "$said" | tail -n 2 | tr '\n' ' ')}" \
