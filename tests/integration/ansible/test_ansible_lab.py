@@ -184,7 +184,7 @@ class TestOneAfterTheOther:
         self, pair: Pair
     ) -> None:
         """The file that a play would write is the sign. Each run is held up by the lock that a batch of changes takes."""
-        host, sysctl = pair.by_ansible, "/etc/sysctl.d/60-shardwright-trial.conf"
+        host, sysctl = pair.by_ansible, "/etc/sysctl.d/0-shardwright-trial.conf"
         host.exec(f"echo '# by hand' >>{sysctl}")
         host.exec(["systemd-run", "--unit=slow", "flock", "/run/shardwright-change.0.lock", "sleep", "900"])
         wait_for(lambda: is_locked(host, "change.0"), "changes have to wait")

@@ -34,21 +34,19 @@ def test_drift_is_found_in_kernel_units_files_and_servers(lab: Lab, tmp_path: Pa
     one.exec(["chmod", "644", "/etc/shardwright/trial/6379.conf"])
     two.exec(["systemctl", "disable", UNIT])
     two.exec(["sh", "-c", "echo 'hz 50' >> /etc/shardwright/trial/6379.conf"])
-    two.exec(["sh", "-c", "rm /etc/sysctl.d/60-shardwright-trial.conf"])
+    two.exec(["sh", "-c", "rm /etc/sysctl.d/0-shardwright-trial.conf"])
     three.exec(["sh", "-c", "echo '# by hand' >> /etc/systemd/system/shardwright-trial@.service"])
 
-    # What lies there is as rendered, and something else is in force, or will be after a boot.
+    # What lies there is as rendered, and something else is in force.
     units = "/etc/systemd/system"
     overrides = {
         one: f"{units}/{UNIT}.service.d/override.conf",
         two: f"{units}/{UNIT}.service",
-        three: "/etc/sysctl.d/99-extra.conf",
     }
     one.exec(["sh", "-c", f"mkdir {units}/{UNIT}.service.d; printf '[Service]\\nNice=5\\n' >{overrides[one]}"])
     two.exec(
         ["sh", "-c", f"sed s/TimeoutStopSec=.*/TimeoutStopSec=1/ {units}/shardwright-trial@.service >{overrides[two]}"]
     )
-    three.exec(["sh", "-c", f"echo 'vm/swappiness=60' >{overrides[three]}"])
     for host in (one, two):
         host.exec(["systemctl", "daemon-reload"])
 
@@ -56,14 +54,14 @@ def test_drift_is_found_in_kernel_units_files_and_servers(lab: Lab, tmp_path: Pa
     for host, file in overrides.items():
         (row,) = [r for r in rows if file in r["found"] and r["subject"].startswith(host.name)]
         assert row["mend"] == "person"
-        assert row["name"] == ("vm.swappiness at boot" if host is three else f"{UNIT}.service")
+        assert row["name"] == f"{UNIT}.service"
     found = {(r["subject"].partition(":")[0], r["truth"], Path(r["name"]).name, r["wanted"], r["mend"]) for r in rows}
     assert found >= {
         (one.name, "kernel", "vm.overcommit_memory", "1", "deploy"),
         (one.name, "file", "6379.conf", "mode 640 root:shardwright", "deploy"),
         (two.name, "service", f"{UNIT}.service", "started at boot", "deploy"),
         (two.name, "file", "hz", "no such line", "deploy"),
-        (two.name, "file", "60-shardwright-trial.conf", "as rendered", "deploy"),
+        (two.name, "file", "0-shardwright-trial.conf", "as rendered", "deploy"),
         (three.name, "file", "shardwright-trial@.service", "as rendered", "deploy"),
     }
     assert {r["truth"] for r in rows} == {"kernel", "file", "service"}

@@ -47,6 +47,7 @@ def blueprint(
     *,
     selinux: bool = False,
     user_namespaces: bool = True,
+    huge_pages: bool = True,
     version: str = "",
 ) -> Blueprint:
     """Everything that `host` needs for the processes of its seats.
@@ -59,6 +60,7 @@ def blueprint(
         certificates: for TLS; None without it.
         selinux: whether the host has SELinux. That changes the text of some files, but no path.
         user_namespaces: whether the host allows them. Otherwise, the units do without.
+        huge_pages: false if the host has transparent huge pages turned off. Then they stay off.
         version: the version of the engine that is installed there; empty if none is, or if it is unknown.
 
     Raises:
@@ -72,7 +74,7 @@ def blueprint(
     if not version and isinstance(engine.source, BundleSource):
         version = engine.source.version
     site = replace(site, selinux=selinux, user_namespaces=user_namespaces, version=version)
-    kernel = _kernel(spec) if site.user else ()
+    kernel = _kernel(spec, "madvise" if huge_pages else "never") if site.user else ()
     seats = {seat: at for seat, at in sorted(endpoints.items()) if seat.host == host}
     peers = {seat.name: (at.host, at.port) for seat, at in endpoints.items()}
     running = [
@@ -261,13 +263,13 @@ def _owned_by_servers(top: object, cluster: object, site: HostValues) -> list[Di
     return [Directory(str(top), root, root, "0755"), Directory(str(cluster), root, site.user, shut)]
 
 
-def _kernel(spec: ClusterSpec) -> tuple[KernelSetting, ...]:
+def _kernel(spec: ClusterSpec, huge_pages: str) -> tuple[KernelSetting, ...]:
     backlog = max(_BACKLOG_FLOOR, int(spec.setting("tcp-backlog", "511")))
     return (
         KernelSetting("vm.overcommit_memory", "/proc/sys/vm/overcommit_memory", "1"),
         KernelSetting("vm.swappiness", "/proc/sys/vm/swappiness", "1"),
         KernelSetting("net.core.somaxconn", "/proc/sys/net/core/somaxconn", str(backlog), at_least=True),
-        KernelSetting("transparent_hugepage", "/sys/kernel/mm/transparent_hugepage/enabled", "madvise"),
+        KernelSetting("transparent_hugepage", "/sys/kernel/mm/transparent_hugepage/enabled", huge_pages),
     )
 
 

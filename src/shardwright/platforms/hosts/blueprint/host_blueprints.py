@@ -27,7 +27,7 @@ from shardwright.platforms.hosts.blueprint.model import (
     ProgramSource,
 )
 from shardwright.platforms.hosts.bundle.facts import BundleFacts
-from shardwright.platforms.hosts.state.kernel_settings import allows_user_namespaces
+from shardwright.platforms.hosts.state.kernel_settings import allows_user_namespaces, forbids_huge_pages
 from shardwright.platforms.hosts.state.model import HostState
 from shardwright.server.start_lines import start_lines
 from shardwright.spec.model import ClusterSpec, HostSpec, ServiceManager
@@ -48,13 +48,19 @@ class HostBlueprints:
         self._spec = spec
         self._processes = processes
         self._certificates = certificates
-        self._made: dict[tuple[str, bool, bool, str], dict[ServiceManager, Blueprint]] = {}
+        self._made: dict[tuple[str, bool, bool, bool, str], dict[ServiceManager, Blueprint]] = {}
 
     def of(
-        self, host: HostSpec, *, selinux: bool = False, user_namespaces: bool = True, version: str = ""
+        self,
+        host: HostSpec,
+        *,
+        selinux: bool = False,
+        user_namespaces: bool = True,
+        huge_pages: bool = True,
+        version: str = "",
     ) -> dict[ServiceManager, Blueprint]:
         """The blueprints of a host, by service manager."""
-        key = host.name, selinux, user_namespaces, version
+        key = host.name, selinux, user_namespaces, huge_pages, version
         if key not in self._made:
             self._made[key] = {
                 spec.service_manager: blueprint(
@@ -65,6 +71,7 @@ class HostBlueprints:
                     self._certificates,
                     selinux=selinux,
                     user_namespaces=user_namespaces,
+                    huge_pages=huge_pages,
                     version=version,
                 )
                 for spec, engine in self._decided
@@ -80,7 +87,11 @@ class HostBlueprints:
         # Only the zone's line depends on the version. Other hosts are spared a second rendering.
         version = str(installed) if installed is not None and host.zone else ""
         candidates = self.of(
-            host, selinux=bool(state.selinux), user_namespaces=allows_user_namespaces(state), version=version
+            host,
+            selinux=bool(state.selinux),
+            user_namespaces=allows_user_namespaces(state),
+            huge_pages=not forbids_huge_pages(state),
+            version=version,
         )
         return candidates.get(state.manager) or next(iter(candidates.values()))
 

@@ -246,6 +246,13 @@ class Blueprint:
         return f"/etc/logrotate.d/shardwright-{self.cluster}_logfile"
 
     @property
+    def optional_files(self) -> tuple[str, ...]:
+        """Files that an earlier deploy may have written, and that go when they are not wanted."""
+        # Up to 0.5.0, kernel settings were in a file that overrode some of the user's.
+        of_root = (self.log_rotation, f"/etc/sysctl.d/60-shardwright-{self.cluster}.conf") if self.user else ()
+        return tuple(filter(None, (self.paths_script, *of_root)))
+
+    @property
     def encrypted(self) -> bool:
         """Whether the servers use TLS."""
         return bool(self.ca)

@@ -114,19 +114,17 @@ def kernel_files(site: HostValues, kernel: Iterable[KernelSetting]) -> tuple[Fil
     """The files that set the kernel settings again at boot. The deploy itself sets them immediately."""
     name, values = site.spec.name, _common(site)
     word = next(k.value for k in kernel if k.path.startswith("/sys/"))
-    sysctl = []
-    # The last file wins. Minimums sort before all others, so that they never lower what the user has set.
-    for order, minimums in (("0", True), ("60", False)):
-        pairs = [(k.name, k.value) for k in kernel if k.path.startswith("/proc/sys/") and k.at_least == minimums]
-        path = f"/etc/sysctl.d/{order}-shardwright-{name}.conf"
-        sysctl.append(_file(site, path, "kernel/sysctl.conf.j2", {**values, "settings": pairs}))
+    pairs = [(k.name, k.value) for k in kernel if k.path.startswith("/proc/sys/")]
+    # The last file wins. Ours sorts before all others, so that the user's values hold.
+    path = f"/etc/sysctl.d/0-shardwright-{name}.conf"
+    sysctl = _file(site, path, "kernel/sysctl.conf.j2", {**values, "settings": pairs})
     values |= {"word": word}
     if site.manager is ServiceManager.SYSTEMD:
-        return *sysctl, _file(site, f"/etc/tmpfiles.d/shardwright-{name}.conf", "kernel/tmpfiles.conf.j2", values)
+        return sysctl, _file(site, f"/etc/tmpfiles.d/shardwright-{name}.conf", "kernel/tmpfiles.conf.j2", values)
     if site.manager is ServiceManager.OPENRC:
         start = f"/etc/local.d/shardwright-{name}.start"
-        return *sysctl, _script(site, start, "kernel/local.start.j2", values)
-    return tuple(sysctl)
+        return sysctl, _script(site, start, "kernel/local.start.j2", values)
+    return (sysctl,)
 
 
 def _systemd(site: HostValues, process: Process, sentinel_services: str) -> File:

@@ -52,13 +52,14 @@ from shardwright.platforms.hosts.repository.changes import install_from_reposito
 from shardwright.platforms.hosts.repository.channel import repository_of
 from shardwright.platforms.hosts.state.deployed_guard import newer_guard_on, without_guard
 from shardwright.platforms.hosts.state.host_questions import OPENSSL, give_back_path, parent
-from shardwright.platforms.hosts.state.kernel_settings import kernel_warnings, meets
+from shardwright.platforms.hosts.state.kernel_settings import kernel_warnings, meets, own_settings
 from shardwright.platforms.hosts.state.marks import former_name
 from shardwright.platforms.hosts.state.model import HostState, PathState
-from shardwright.platforms.hosts.state.named_paths import path_files_on, rotation_files, unprepared_paths
+from shardwright.platforms.hosts.state.named_paths import rotation_files, unprepared_paths
 from shardwright.platforms.hosts.state.neighbours import neighbour_units
 from shardwright.platforms.hosts.state.offers import install_text
 from shardwright.platforms.hosts.state.running_instances import is_running, server_process, sha256_of
+from shardwright.platforms.hosts.state.system_programs import system_packages
 from shardwright.platforms.hosts.storage.mounted_exports import other_export
 from shardwright.platforms.hosts.takeover.old_servers import awaiting_takeover, interrupted, old_units
 from shardwright.platforms.hosts.takeover.script import way_back
@@ -148,7 +149,7 @@ def changes(
         *(Change(Stage.FIREWALL, text, action) for text, action in firewall.opening_changes(blueprint, state)),
         *_modules(blueprint, state, files),
         *file_changes(files, state),
-        *_unused_path_files(blueprint, state, files),
+        *_unused_files(blueprint, state, files),
         *_renamed_marks(blueprint, state),
         *_labels(state),
         *_kernel(blueprint, state),
@@ -224,10 +225,10 @@ def _engine(blueprint: Blueprint, state: HostState) -> Iterator[Change]:
 
 
 def _tools(blueprint: Blueprint, state: HostState) -> Iterator[Change]:
-    """Install openssl if the scripts on the host need it.
+    """Install the programs that the scripts on the host need, such as openssl.
 
     This works only with packages. With a bundle the host may have no repository, so `preflight` refuses it without
-    openssl.
+    them.
     """
     if (
         blueprint.encrypted
@@ -235,6 +236,8 @@ def _tools(blueprint: Blueprint, state: HostState) -> Iterator[Change]:
         and isinstance(blueprint.engine.source, PackageSource)
     ):
         yield Change(Stage.ENGINE, "install openssl", InstallPackages(("openssl",), None, "any"))
+    for package in system_packages(blueprint, state):
+        yield Change(Stage.ENGINE, f"install {package}", InstallPackages((package,), None, "any"))
     yield from (Change(Stage.ENGINE, text, action) for text, action in install_sidecars(blueprint, state))
     yield from (Change(Stage.ENGINE, text, action) for text, action in firewall.install_changes(blueprint, state))
 
@@ -265,10 +268,10 @@ def _ownership(blueprint: Blueprint, state: HostState) -> Iterator[Change]:
         yield Change(Stage.OWNERSHIP, f"let the server write {named.path}", named)
 
 
-def _unused_path_files(blueprint: Blueprint, state: HostState, files: tuple[File, ...]) -> Iterator[Change]:
+def _unused_files(blueprint: Blueprint, state: HostState, files: tuple[File, ...]) -> Iterator[Change]:
     wanted = {file.path for file in files}
-    for path in path_files_on(blueprint, state):
-        if path not in wanted:
+    for path in blueprint.optional_files:
+        if path not in wanted and state.path(path).kind == "file":
             yield Change(Stage.FILES, f"remove {path}", Remove(("drop_files", path)))
 
 
@@ -329,7 +332,7 @@ def _labels(state: HostState) -> Iterator[Change]:
 
 
 def _kernel(blueprint: Blueprint, state: HostState) -> Iterator[Change]:
-    for setting in blueprint.kernel:
+    for setting in own_settings(blueprint, state):
         now = dict(state.kernel).get(setting.path)
         if now is not None and now.writable and not meets(setting, now.value):
             yield Change(Stage.KERNEL, f"set {setting.name} to {setting.value} (was {now.value})", setting)

@@ -64,6 +64,9 @@ part_base() {
   if [ -d /run/systemd/system ]; then say init systemd
   elif [ -x /sbin/openrc-run ] && [ -e /run/openrc/softlevel ]; then say init openrc
   else say init none; fi
+  for program in ${SW_SYSTEM_PROGRAMS-}; do
+    command -v "$program" >/dev/null || [ -x "/usr/sbin/$program" ] || say no-program "$program"
+  done
   date "+epoch$tab%s$tab%N"
   awk 'BEGIN {
     while ((getline < "/proc/meminfo") > 0) {
@@ -546,8 +549,12 @@ part_kernel() {
   each "$SW_KERNEL" one_kernel
   set --
   for place in /etc /run /usr/local/lib /usr/lib /lib; do
-    for file in "$place"/sysctl.d/*.conf; do [ ! -e "$file" ] || set -- "$@" "$file"; done
+    for file in "$place"/sysctl.d/*.conf; do
+      case ${file##*/} in 0-shardwright-* | 60-shardwright-*) continue ;; esac
+      [ ! -r "$file" ] || set -- "$@" "$file"
+    done
   done
+  [ ! -r /etc/sysctl.conf ] || set -- "$@" /etc/sysctl.conf
   [ $# -eq 0 ] || at_boot "$@"
 }
 

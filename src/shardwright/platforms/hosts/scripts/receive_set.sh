@@ -15,6 +15,7 @@ fail() {
 }
 
 receive() { # DIRECTORY KIB [NAME]: the free space that it needs, and what messages call it
+  command -v tar >/dev/null || fail "tar is not installed; install it with dnf or apt-get"
   find "$1" -maxdepth 1 -name '.shardwright-copy.*' -user "$(id -u)" -mtime +0 -exec rm -rf {} + # left by a crash
   free=$(df -Pk "$1" | awk 'NR == 2 { print $4 }')
   [ "$free" -ge "$2" ] || fail "${3:-$1} has $free KiB free, wanted $2 KiB; delete old backups or other files there"

@@ -28,7 +28,7 @@ from shardwright.platforms.hosts.changes.actions import (
 from shardwright.platforms.hosts.changes.plan import Change, changes
 from shardwright.platforms.hosts.firewall.changes import former
 from shardwright.platforms.hosts.state.data_directories import other_servers, stop_hint
-from shardwright.platforms.hosts.state.kernel_settings import is_unchangeable, meets
+from shardwright.platforms.hosts.state.kernel_settings import is_unchangeable, own_settings
 from shardwright.platforms.hosts.state.model import HostState, PathState
 
 _DEPLOY = f"a deploy corrects it: shardwright deploy {ENVIRONMENT}"
@@ -40,7 +40,6 @@ def rows(blueprint: Blueprint, state: HostState) -> tuple[Drift, ...]:
     return (
         *(row for change in found.changes for row in _of(change, blueprint, state)),
         *_unchangeable_kernel(blueprint, state),
-        *_kernel_at_boot(blueprint, state),
         *_overridden(blueprint, state),
         *_shared(blueprint, state),
         *_missing_modules(blueprint, state),
@@ -152,28 +151,13 @@ def _found(wanted: File | Directory, now: PathState) -> str:
 def _unchangeable_kernel(blueprint: Blueprint, state: HostState) -> Iterator[Drift]:
     """Kernel settings that differ and that a deploy can't change on this host."""
     kernel = dict(state.kernel)
-    for setting in blueprint.kernel:
+    for setting in own_settings(blueprint, state):
         if is_unchangeable(setting, state):
             now = kernel[setting.path].value
             hint = f"on the machine itself, as root: echo {setting.value} > {setting.path}"
             yield Drift(
                 "drift-kernel", Truth.KERNEL, blueprint.host, setting.name, setting.value, now, Fix.PERSON, hint
             )
-
-
-def _kernel_at_boot(blueprint: Blueprint, state: HostState) -> Iterator[Drift]:
-    """Kernel settings that are correct now, but that a file of somebody else changes at the next boot."""
-    ours = {file.path for file in blueprint.files}
-    boot = {path: (value, file) for path, value, file in state.boot}
-    for setting in blueprint.kernel:
-        value, file = boot.get(setting.path, ("", ""))
-        if file and file not in ours and not meets(setting, value):
-            name, hint = (
-                f"{setting.name} at boot",
-                f"remove {setting.name} from {file}: it overrides shardwright's file",
-            )
-            found = f"{value}, by {file}"
-            yield Drift("drift-kernel", Truth.KERNEL, blueprint.host, name, setting.value, found, Fix.PERSON, hint)
 
 
 def _overridden(blueprint: Blueprint, state: HostState) -> Iterator[Drift]:

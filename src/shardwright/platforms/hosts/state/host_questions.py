@@ -25,6 +25,7 @@ from shardwright.platforms.hosts.firewall.firewalld import PRIORITY
 from shardwright.platforms.hosts.firewall.wanted import Names
 from shardwright.platforms.hosts.repository.channel import pin_paths
 from shardwright.platforms.hosts.state.kernel_settings import USER_NAMESPACES
+from shardwright.platforms.hosts.state.system_programs import ASKED
 from shardwright.spec.model import NO_LOG
 
 REDIS_DEFAULT_PORT = 6379
@@ -99,7 +100,7 @@ def _questions(blueprints: tuple[Blueprint, ...]) -> dict[str, str]:
     places += pin_paths(first.cluster)
     places += Names.of(first).paths
     places += [give_back_path(i) for i in first.instances]
-    places += [path for b in blueprints for path in (b.paths_script, b.log_rotation) if path]
+    places += [path for b in blueprints for path in b.optional_files]
     places.append(data_note_path(first))
     return {
         "SW_CLUSTER": first.cluster,
@@ -112,6 +113,7 @@ def _questions(blueprints: tuple[Blueprint, ...]) -> dict[str, str]:
         "SW_PATHS": _lines(places),
         "SW_NAMED_PATHS": _lines(f"{named.setting} {named.path}" for named in first.named_paths),
         "SW_LOGFILES": logfiles(first.servers),
+        "SW_SYSTEM_PROGRAMS": " ".join(ASKED),
         "SW_ROTATION": first.log_rotation,
         "SW_LABELED": _lines(ours),
         "SW_INSTANCES": _lines(map(_instance, every)),

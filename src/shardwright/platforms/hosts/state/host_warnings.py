@@ -12,6 +12,7 @@ from shardwright.platforms.hosts.state.host_questions import disk_place
 from shardwright.platforms.hosts.state.model import DiskState, HostState
 from shardwright.platforms.hosts.state.module_files import unloaded_modules
 from shardwright.platforms.hosts.state.running_instances import is_running
+from shardwright.platforms.hosts.state.system_programs import system_program_warnings
 from shardwright.platforms.hosts.state.unnamed_servers import unnamed_warning
 from shardwright.server.limits import NEARLY
 from shardwright.server.replica_buffers import OUTPUT_LIMITS, replica_limit
@@ -43,6 +44,7 @@ def host_warnings(spec: ClusterSpec, blueprint: Blueprint, state: HostState) -> 
         found.append(("path-not-protected", text))
     found += _memory(spec, blueprint, state)
     found += _smaller_share(spec, blueprint.host)
+    found += system_program_warnings(blueprint, state)
     found += unloaded_modules(blueprint, state)
     found += _unwatched(blueprint, state)
     if text := _outgoing(blueprint, state):

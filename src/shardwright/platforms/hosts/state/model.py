@@ -331,7 +331,7 @@ class HostState:
         listeners: (port, process ID) of each process that occupies a port of the blueprint; the ID is None if we can't
             see the process.
         addresses: the addresses that these processes listen on, by port and process ID.
-        boot: kernel settings that sysctl.d sets at boot: path below /proc, value, and the file that sets it last.
+        boot: kernel settings in the host's own sysctl files: path below /proc, value, and the file that sets it last.
         firewall: its firewalls, and our rules in them.
         selinux: ``enforcing`` or ``permissive``; empty on a host without SELinux.
         mislabeled: our paths whose SELinux label is not that of the host's policy: path, its label, the right one.
@@ -339,6 +339,7 @@ class HostState:
         not_executable: programs of sidecars that exist, but can't be executed.
         unprotected: directories for root's files that another user can replace: path, the directory on its way that
             they can change, and the owner and mode of that.
+        missing_programs: those of `system_programs.ASKED` that it lacks.
         key_record: the stored `KeyRecord` of the last deploy; empty if there is none.
         silent: parts of `gather.sh` that did not finish, each with its reason: ``disks (late)``.
         complete: whether `gather.sh` ran to its end.
@@ -436,6 +437,7 @@ class HostState:
     no_restorecon: bool = False
     not_executable: tuple[str, ...] = ()
     unprotected: tuple[tuple[str, str, str], ...] = ()
+    missing_programs: tuple[str, ...] = ()
     named_paths: tuple[tuple[str, NamedPathState], ...] = ()
     key_record: str = ""
     silent: tuple[str, ...] = ()

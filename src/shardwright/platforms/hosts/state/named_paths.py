@@ -54,9 +54,3 @@ def rotation_files(blueprint: Blueprint, state: HostState) -> tuple[File, ...]:
         values = {"cluster": blueprint.cluster, "pattern": named.path, "user": owner, "group": group, "create": create}
         rules.append(render("logrotate/cluster.j2", values))
     return (File(blueprint.log_rotation, "".join(rules), "root", "root", "0644"),) if rules else ()
-
-
-def path_files_on(blueprint: Blueprint, state: HostState) -> list[str]:
-    """The files that deploys have written for named paths, whether or not `settings` still has any."""
-    paths = [blueprint.paths_script, *([blueprint.log_rotation] if blueprint.user else [])]
-    return [path for path in paths if state.path(path).kind == "file"]

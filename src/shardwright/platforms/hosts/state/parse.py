@@ -189,6 +189,7 @@ class _Reader:
             no_restorecon=bool(self.all("no-restorecon")),
             not_executable=tuple(r[0] for r in self.all("not-executable")),
             unprotected=tuple((r[0], r[1], r[2]) for r in self.all("unprotected")),
+            missing_programs=tuple(r[0] for r in self.all("no-program")),
             named_paths=tuple((r[0], _named_path(r)) for r in self.all("named-path")),
             key_record=self.one("key-record")[0],
             complete=bool(self.all("end")),

@@ -42,6 +42,7 @@ from shardwright.platforms.hosts.state.refused_changes import (
     refused_changes,
 )
 from shardwright.platforms.hosts.state.running_instances import is_running, server_process
+from shardwright.platforms.hosts.state.system_programs import system_program_refusals
 from shardwright.platforms.hosts.state.unseen_parts import unseen_error
 from shardwright.platforms.hosts.storage.stale_mounts import stale_errors
 from shardwright.platforms.hosts.takeover import refusals as takeover
@@ -68,6 +69,7 @@ def refusals(spec: ClusterSpec, host: HostSpec, blueprint: Blueprint, state: Hos
     if state.restoring and not is_restoring(spec.security):
         return (_half_restored(who, state),)
     found = [
+        *system_program_refusals(who, blueprint, state),
         *_system(who, blueprint, state),
         *engine_program_refusals(who, blueprint, state),
         *unsupported(who, spec, blueprint, state),

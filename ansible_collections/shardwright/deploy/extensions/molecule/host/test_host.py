@@ -31,7 +31,7 @@ def test_the_configuration_is_closed_to_others() -> None:
 def test_the_kernel_is_set_now_and_after_a_boot() -> None:
     assert said("cat /proc/sys/vm/swappiness") == "1"
     assert int(said("cat /proc/sys/net/core/somaxconn")) >= 4096
-    assert "vm.swappiness" in said("cat /etc/sysctl.d/60-shardwright-trial.conf")
+    assert "vm.swappiness" in said("cat /etc/sysctl.d/0-shardwright-trial.conf")
 
 
 def test_nothing_of_the_way_there_is_left() -> None:
