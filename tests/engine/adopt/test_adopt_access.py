@@ -296,6 +296,33 @@ def test_a_server_may_restart_between_apply_and_its_takeover(made: Configured) -
             again.kill()
 
 
+@pytest.mark.long
+@releases("valkey-9.1", "redis-7.0")
+def test_sentinels_without_a_password_stay_open_for_lookups(made: Configured) -> None:
+    ports = made.ports[:3]
+    for port in ports:
+        follows = [f"replicaof 127.0.0.1 {ports[0]}"] * (port != ports[0])
+        made.start(port, f"requirepass {WORD}", f"masterauth {WORD}", *follows)
+    for port in ports[1:]:
+        linked(at(port, password=WORD))
+    for port in ports:
+        watch = (f"sentinel monitor old 127.0.0.1 {ports[0]} 1", f"sentinel auth-pass old {WORD}")
+        made.start(port + 20_000, *watch, sentinel=True)
+    whole = {"slaves": 2, "sentinels": 3}.items()
+    wait_for(lambda: all(at(port + 20_000).info()["master0"].items() >= whole for port in ports), "all have met", 60)
+    assert made.adopt(ports[0] + 20_000, *LOGIN, env=ENV).exit_code == 0
+    assert "sentinel: {open: true}" in " ".join(made.run("apply", env=ENV).output.split())
+
+    spec = made.home / "cluster.yml"
+    spec.write_text(spec.read_text().replace("sentinel: {", "sentinel: {open: true, "))
+    succeeds(made, "apply")
+    succeeds(made, "drift")
+    for port in ports:
+        assert at(port + 20_000).sentinel_master("old")["port"] == ports[0]
+        with pytest.raises(redis.exceptions.NoPermissionError):
+            at(port + 20_000).sentinel_failover("old")
+
+
 def is_linked(replica: redis.Redis) -> bool:
     with suppress(redis.ConnectionError):
         return replica.info("replication")["master_link_status"] == "up"

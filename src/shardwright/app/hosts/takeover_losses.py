@@ -99,7 +99,7 @@ def lost_logins(users: Mapping[str, User], security: Security) -> Iterator[str]:
 
 
 def _unnamed_users(users: Mapping[str, User], security: Security) -> Iterator[str]:
-    named = {DEFAULT, *(user.name for user in security.others)}
+    named = {DEFAULT, *(user.name for user in (*security.others, *security.member_users))}
     return (f"the user {printable(name)}" for name, user in users.items() if user.active and name not in named)
 
 

@@ -12,7 +12,7 @@ from dataclasses import replace
 from ipaddress import ip_address
 
 from shardwright.engines.acl_roles import grants
-from shardwright.model.auth_state import DEFAULT
+from shardwright.model.auth_state import DEFAULT, STAND_IN
 from shardwright.model.endpoint import host_port
 from shardwright.model.option_words import ENVIRONMENT
 from shardwright.model.report import Finding, Severity
@@ -133,7 +133,7 @@ def _further(told: Told, named: Collection[str]) -> Iterator[Finding]:
         user.name
         for accounts in told.values()
         for user in accounts.users.values()
-        if user.name not in named and not user.administers
+        if user.name not in (*named, STAND_IN) and not user.administers  # a deploy turns that one off
     )
     for name, number in sorted(found.items()):
         message = (

@@ -187,7 +187,10 @@ def _save_added_user(topology: Topology, context: RunContext) -> None:
     for command in (SAVE_USERS, REWRITE_CONFIGURATION):
         answers = context.transport.ask(dict.fromkeys(unsaved, (command,)), timeout=LIMIT)
         unsaved = {seat: refusal for seat, answer in answers.items() if (refusal := refusal_of(answer))}
+    writes_files = context.rotation is not None and context.rotation.writes_files
     for seat, refusal in unsaved.items():
+        if writes_files and isinstance(answers[seat], Silence):
+            continue  # it starts with the file of this deploy
         PhaseProgress(context.progress, "save the users").tell(
             f"{seat} would lose {login.user} at a restart: {refusal}"
         )
