@@ -59,7 +59,7 @@ def test_the_settings_of_the_user_win_class_by_class():
     ("used", "available", "due"), [(20, 8, {LIMITS, BACKLOG, LAZY}), (25, 8, {LIMITS, LAZY}), (20, 1, {BACKLOG, LAZY})]
 )
 def test_running_servers_get_what_they_have_the_memory_for(used, available, due):
-    servers = SimpleNamespace(settings=LARGE.settings, defaults=sized_defaults(LARGE))
+    servers = SimpleNamespace(settings=LARGE.settings, defaults=sized_defaults(LARGE), live=(), by_host=())
     views = {PRIMARY: view_of(memory=used * GB, backlog=2**20)}
     start = StartState(1, lines=dict(servers.defaults), memory=available * GB)
     assert due_defaults(servers, views, {PRIMARY: start}).keys() == due
