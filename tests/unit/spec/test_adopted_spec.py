@@ -210,7 +210,6 @@ UNSAYABLE = {
         [replace(SIX[0], settings={"port": "7000"}), *SIX[1:]],
         ["10.0.0.1:6379 listens on 7000"],
     ),
-    "adopt-nothing-persisted": ([replace(m, settings={"save": ""}) for m in SIX], ['CONFIG SET save "3600 1"']),
 }
 
 
@@ -224,11 +223,19 @@ def test_an_unsupported_cluster_is_refused_with_a_remedy(code: str) -> None:
         assert word in str(error)
 
 
+def test_a_replicated_cache_without_persistence_is_adopted() -> None:
+    adoption = adopted_spec("c", discovered([replace(m, settings={"save": ""}) for m in SIX]))
+    persistence = written(adoption.spec).persistence
+    assert not persistence.aof
+    assert persistence.save == ()
+    assert "adopt-nothing-persisted" in [finding.code for finding in adoption.findings]
+
+
 def test_all_reasons_are_said_at_once() -> None:
-    members = [replace(m, settings={"save": ""}) for m in SIX[:5]] + [replace(SIX[5], follows=1, settings={"save": ""})]
+    members = [*SIX[:5], replace(SIX[5], follows=1, bus_offset=1)]
     error = refused(discovered(members))
     assert "has 2 (" in str(error)
-    assert "CONFIG SET save" in str(error)
+    assert "set cluster-port" in str(error)
 
 
 @pytest.mark.parametrize(("old", "placeholder"), [("10.0.0.9", "192.0.2.2"), ("fd00::9", "2001:db8::2")])

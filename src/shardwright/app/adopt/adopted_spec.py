@@ -211,6 +211,14 @@ def access_findings(spec: ClusterSpec, unlike: Collection[Seat]) -> Iterator[Fin
             f"{len(unlike)} nodes have another password for replication (masterauth) than the one given: {where}",
             "CONFIG SET masterauth to the cluster's password on these nodes, or a failover will cut them off",
         )
+    if spec.replicas and not spec.persistence.aof and not spec.persistence.save:
+        yield Finding(
+            "adopt-nothing-persisted",
+            Severity.WARNING,
+            spec.name,
+            "the servers keep nothing on disk: a primary that restarts before a failover makes its replicas empty",
+            "a deploy ends that risk: managed servers let a replica take over first",
+        )
     yield Finding(
         "adopt-hosts-not-managed",
         Severity.INFO,

@@ -10,7 +10,7 @@ from shardwright.modes.cluster.adopt_refusals import IMPORT_INSTEAD
 
 _ABOUT_THE_FORM = {
     *("adopt-layout", "adopt-engine", "adopt-command-renamed", "adopt-not-sayable", "adopt-tls", "adopt-bus-offset"),
-    *("adopt-too-few-shards", "adopt-replicas-uneven", "adopt-nothing-persisted", "several-failures"),
+    *("adopt-too-few-shards", "adopt-replicas-uneven", "several-failures"),
 }
 """Not those about logins and health: they would stop an import, too."""
 

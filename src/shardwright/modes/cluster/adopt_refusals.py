@@ -36,7 +36,6 @@ def refusals(state: ClusterState, *, encrypted: bool = False) -> Iterator[PlanEr
         yield from _members(state)
         yield from _addresses(state)
         yield from port_refusals(state.views, encrypted=encrypted)
-        yield from _persistence(state)
 
 
 def members_of(state: ClusterState) -> list[list[NodeState]]:
@@ -159,16 +158,4 @@ def _addresses(state: ClusterState) -> Iterator[PlanError]:
             "adopt-bus-offset",
             f"bus port minus client port is not the same everywhere: {text}",
             hint=f"cluster.yml has one bus_offset: set cluster-port on the nodes that differ, and restart them{_AGAIN}",
-        )
-
-
-def _persistence(state: ClusterState) -> Iterator[PlanError]:
-    keeping = [
-        n for n in state.nodes.values() if n.view.settings.get("appendonly") == "yes" or n.view.settings.get("save")
-    ]
-    if not keeping and any(node.role is Role.REPLICA for node in state.nodes.values()):
-        yield PlanError(
-            "adopt-nothing-persisted",
-            "no node writes an append-only file or snapshots: a primary that restarts empty makes its replicas empty",
-            hint=f'CONFIG SET save "3600 1" (or appendonly yes) on every node{_AGAIN}',
         )
