@@ -172,4 +172,4 @@ def test_init_writes_an_environment_that_loads(tmp_path: Path) -> None:
         "print(spec.engine.product.value, spec.spread.value, len(spec.hosts))"
     )
     done = checkout.run("export SHARDWRIGHT_PASSWORD=hTq0-Zr7w.correct-horse", f'python -c "{load}"')
-    assert done.stdout.split() == ["bundled", "zone", "6"], done.stdout
+    assert done.stdout.split() == ["valkey", "zone", "6"], done.stdout

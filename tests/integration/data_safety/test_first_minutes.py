@@ -132,7 +132,7 @@ def test_from_the_wheel_and_an_ansible_inventory_to_a_proved_cluster(me: Newcome
     shutil.copy(hosts[0].ssh_key, me.folder / "deploy.key")
     (me.home / ".ssh").mkdir()
     shutil.copy(hosts[0].known_hosts, me.home / ".ssh/known_hosts")
-    line = "shardwright init shop --from-ansible hosts.ini --group caches"
+    line = "shardwright init shop --from-ansible hosts.ini --group caches --engine bundled"
 
     by_hand = advised("ansible-missing", me.types(f"PATH=$HOME/venv/bin {line}")[1], "shardwright")
     named = " --host ".join(f"{host.name}={host.address}@{host.zone}" for host in hosts)

@@ -104,7 +104,7 @@ def test_both_examples_deploy_with_the_ca_as_a_secret(lab, tmp_path):
     commit = "git -c user.name=test -c user.email=test@example.org commit -qm change"
     laptop(f"""
         install -m 600 {host.ssh_key} ~/.ssh/id_ed25519; cp {host.known_hosts} ~/.ssh/known_hosts
-        shardwright init shop --host {host.address} --replicas 0
+        shardwright init shop --host {host.address} --replicas 0 --engine bundled
         sed -i 's/user: deploy/user: {host.ssh_user}/' inventories/shop/cluster.yml
         echo 'tls: true' >> inventories/shop/cluster.yml
         mkdir ci requirements; cp {ROOT}/requirements/run.txt requirements/

@@ -87,6 +87,19 @@ def test_init_writes_nothing_for_options_of_the_other_platform(tmp_path: Path, w
     assert not [*tmp_path.iterdir()]
 
 
+@pytest.mark.parametrize(
+    ("words", "engine"),
+    [
+        ("", "bundled"),
+        ("--host 192.0.2.1", '{product: valkey, version: "9.1", repository: valkey}'),
+        ("--host 192.0.2.1 --engine bundled", "bundled"),
+    ],
+)
+def test_init_gives_remote_hosts_an_engine_with_security_fixes(tmp_path: Path, words: str, engine: str) -> None:
+    assert run("init", "mine", "--directory", str(tmp_path), *words.split()).exit_code == 0
+    assert f"\nengine: {engine} #" in (tmp_path / "mine/cluster.yml").read_text()
+
+
 def test_an_unknown_code_names_those_that_are_near() -> None:
     done = run("explain", "bus-port-close")
     assert done.exit_code == 2

@@ -32,7 +32,7 @@ class NewEnvironment:
 
     Attributes:
         name: name of the environment and of the cluster.
-        engine: redis, valkey or bundled.
+        engine: redis, valkey or bundled; empty for the default of `write_environment`.
         hosts: each ``ADDRESS``, ``NAME=ADDRESS`` or ``NAME=ADDRESS@ZONE``.
         ansible: an Ansible inventory with further hosts; empty for none.
         pyinfra: a pyinfra inventory with further hosts; empty for none.
@@ -46,7 +46,7 @@ class NewEnvironment:
     """
 
     name: str = "local"
-    engine: str = "bundled"
+    engine: str = ""
     hosts: Sequence[str] = ()
     ansible: str = ""
     pyinfra: str = ""
@@ -141,7 +141,8 @@ def _warnings(engine: str, *, local: bool) -> Iterator[str]:
     """What keeps this installation from deploying the new environment."""
     if local and platform.system() != "Linux":
         yield f"servers need Linux, and this machine is {platform.system()}: name Linux hosts with --host"
-    if engine == "bundled" and not ENGINE.is_file():
+    is_bundled = engine == "bundled" or (local and not engine)
+    if is_bundled and not ENGINE.is_file():
         yield "this package has no bundled engine: write engine: valkey or redis, or see  shardwright explain install"
 
 

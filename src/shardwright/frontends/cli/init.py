@@ -19,7 +19,7 @@ MODES = click.Choice(["cluster", "sentinel", "standalone"])
 
 @click.command()
 @click.argument("name", default="local")
-@click.option("--engine", type=ENGINES, default="bundled", show_default="bundled; on Kubernetes, valkey")
+@click.option("--engine", type=ENGINES, help="Default: bundled on this machine; elsewhere, Valkey from its makers.")
 @click.option("--mode", type=MODES, default="cluster", show_default=True, help="standalone is one server.")
 @click.option("--platform", type=click.Choice(["hosts", "kubernetes"]), default="hosts", show_default=True)
 @click.option("--namespace", default="", help="On Kubernetes: namespace of the pods. Default: NAME.")
@@ -58,6 +58,7 @@ def init(directory: Path | None, force: bool, **given: Any) -> None:
         raise click.UsageError("--namespace and --image need  --platform kubernetes")
     if on_kubernetes and not _is_given("engine"):
         given["engine"] = "redis" if given["image"].rpartition("/")[2].startswith("redis") else "valkey"
+    given["engine"] = given["engine"] or ""
     wanted = NewEnvironment(**given | _size(given["mode"], given["replicas"]))
     if _nothing_given() and sys.stdin.isatty():
         wanted = _asked()
@@ -104,7 +105,9 @@ def _asked() -> Any:
     name = click.prompt("Name of the environment", default="local")
     echo("Hosts, as NAME=ADDRESS@ZONE, NAME=ADDRESS or ADDRESS, separated by blanks; none: this machine")
     hosts = click.prompt("Hosts", default="", show_default=False).split()
-    engine = click.prompt("Engine", type=ENGINES, default="bundled")
+    makers = "valkey-repository"
+    engines = click.Choice([makers, *ENGINES.choices]) if hosts else ENGINES
+    engine = click.prompt("Engine", type=engines, default=makers if hosts else "bundled")
     shards = click.prompt("Shards", type=int, default=3)
     replicas = click.prompt("Replicas of each shard", type=int, default=1)
-    return NewEnvironment(name, engine, tuple(hosts), shards=shards, replicas=replicas)
+    return NewEnvironment(name, "" if engine == makers else engine, tuple(hosts), shards=shards, replicas=replicas)

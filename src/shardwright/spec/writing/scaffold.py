@@ -27,6 +27,11 @@ SSH = {"user": "deploy", "key": "~/.ssh/id_ed25519", "known_hosts": "~/.ssh/know
 FIRST_PORT = 6379
 FIRST_LOCAL_PORT = 7000
 VARIABLE = "SHARDWRIGHT_PASSWORD"
+_PATCHED_ENGINE = (
+    'engine: {product: valkey, version: "9.1", repository: valkey} '
+    "# hosts download it from Valkey; if they can't:  engine: bundled"
+)
+"""The default for remote hosts: the bundled Valkey lacks security fixes."""
 _HOST = re.compile(r"(?:(?P<name>[^=@]*)=)?(?P<address>[^=@]+)(?:@(?P<zone>[^=@]*))?")
 _CHECKED_WITH = {VARIABLE: "stands in while the scaffold is checked"}
 
@@ -54,7 +59,7 @@ def write_environment(
     directory: Path,
     name: str,
     *,
-    engine: str = "bundled",
+    engine: str = "",
     hosts: Sequence[str | FoundHost] = (),
     shards: int = 3,
     replicas: int = 1,
@@ -68,7 +73,7 @@ def write_environment(
     Args:
         directory: directory of all environments: ``inventories``.
         name: name of the environment and cluster.
-        engine: redis, valkey or bundled.
+        engine: redis, valkey or bundled. Empty: bundled on this machine, and Valkey's repository on other hosts.
         hosts: ``ADDRESS``, ``NAME=ADDRESS``, ``NAME=ADDRESS@ZONE`` or a `FoundHost` for each; empty for this machine.
         shards: number of shards, at least 3.
         replicas: number of replicas of each shard.
@@ -141,13 +146,16 @@ def environment_text(
         SpecError: ``host-malformed``.
     """
     body = _remote(_parsed(hosts), shards, replicas, mode) if hosts else _local(name, shards * (1 + replicas), memory)
+    if not engine and not hosts:
+        engine = "bundled"
     if engine == "redis":
         body.append(f"# modules: [{', '.join(KNOWN)}] # with engine.repository: redis; distributions lack them")
     return "\n".join([*head_lines(name, engine, shards, replicas, mode), *body]) + "\n"
 
 
 def head_lines(name: str, engine: str, shards: int, replicas: int, mode: Mode) -> list[str]:
-    """The first lines of a new cluster.yml, on any platform."""
+    """The first lines of a new cluster.yml, on any platform. Without `engine`, hosts use Valkey's repository."""
+    engines = "redis, valkey or bundled; with a version: {product: valkey, version: '>=8.0,<10'}"
     size = {
         Mode.CLUSTER: [f"shards: {shards} # at least 3", f"replicas: {replicas} # of each shard"],
         Mode.SENTINEL: ["mode: sentinel # one primary, replicas and Sentinels", f"replicas: {replicas}"],
@@ -157,7 +165,7 @@ def head_lines(name: str, engine: str, shards: int, replicas: int, mode: Mode) -
         "# What this cluster should be; shardwright explain spec  describes every field.",
         f"#   shardwright deploy {scalar(name)}",
         f"name: {scalar(name)}",
-        f"engine: {scalar(engine)} # redis, valkey or bundled; with a version: {{product: valkey, version: '>=8.0,<10'}}",
+        f"engine: {scalar(engine)} # {engines}" if engine else _PATCHED_ENGINE,
         *size[mode],
     ]
 
