@@ -62,7 +62,7 @@ def test_a_shard_on_one_host(tmp_path: Path) -> None:
         wait_for(lambda: all({r["address"] for r in nodes_of(made[n]).values()} == wanted for n in range(6)), "moved")
         settled(made, 3)
 
-        printed = adopt(made, Path("elsewhere"), "--drop", "bind").output  # our own clients use loopback
+        printed = adopt(made, Path("elsewhere")).output
         plan, file = advised("adopt-members-together", printed, "shardwright"), Path("elsewhere/taken/cluster.yml")
         moves = f":{made.ports[3]} a replica of"
         assert moves not in succeeds(plan)

@@ -31,6 +31,28 @@ def test_a_single_server_on_loopback_is_standalone(made: Configured) -> None:
     assert verified.exit_code == 0, verified.output
 
 
+@pytest.mark.parametrize(("protected", "bind"), [("no", "127.0.0.1 -192.0.2.1"), ("yes", "")])
+def test_it_is_open_to_the_network_only_if_it_was(made: Configured, protected: str, bind: str) -> None:
+    made.start(made.ports[0], "bind 127.0.0.1 -192.0.2.1", f"protected-mode {protected}")
+    done = made.adopt(made.ports[0])
+    assert done.exit_code == 0, done.output
+    spec = load(made.home / "cluster.yml", {})
+    assert spec.setting("bind", "") == bind
+    assert spec.security.open == bool(bind)
+    assert ("[adopt-open]" in done.output) == bool(bind)
+    assert "through a tunnel" not in done.output
+
+
+def test_names_for_syslog_that_differ_are_only_a_warning(made: Configured) -> None:
+    primary, replica = made.ports[:2]
+    made.start(primary, "syslog-ident one")
+    made.start(replica, "syslog-ident two", f"replicaof 127.0.0.1 {primary}")
+    linked(at(replica))
+    done = made.adopt(primary)
+    assert done.exit_code == 0, done.output
+    assert "syslog-ident is one on" in done.output
+
+
 def test_replicas_without_sentinels_are_found_from_any_member(made: Configured) -> None:
     replica, primary, chained = made.ports[:3]
     made.start(primary)

@@ -470,7 +470,8 @@ def test_our_server_runs_again_if_the_old_one_does_not_start_as_it_should(lab: L
 @pytest.mark.long
 def test_the_server_of_the_distribution_serves_on_beside_ours(lab: Lab, tmp_path: Path) -> None:
     other, made = single(lab, tmp_path, setups.debian_server)
-    made.write(made.text.replace("6379", "7400"))  # the same host and engine, but a new server
+    # The same host and engine, but a new server.
+    made.write(made.text.replace("6379", "7400").replace("redis-server.log", "7400.log"))
     pid = other.client.info("server")["process_id"]
     assert (done := made.shardwright("deploy", ".", timeout=600)).code == 0, done
     assert (other.client.info("server")["process_id"], Old(other.host, 7400, "").client.dbsize()) == (pid, 0)

@@ -191,17 +191,21 @@ def _placement(spec: ClusterSpec, teams: list[list[NodeState]]) -> Iterator[Find
         )
 
 
+def open_finding(spec: ClusterSpec) -> Finding:
+    """The warning about servers that other machines reach without a password."""
+    return Finding(
+        "adopt-open",
+        Severity.WARNING,
+        spec.name,
+        "the servers accept commands without a password from other machines, so cluster.yml has security: {open: true}",
+        "give it a password, or make sure that a firewall admits only your clients",
+    )
+
+
 def access_findings(spec: ClusterSpec, unlike: Collection[Seat]) -> Iterator[Finding]:
     """Who can log in to the adopted servers, and who manages their hosts. For `unlike`, see `adopted_spec`."""
     if spec.security.open:
-        yield Finding(
-            "adopt-open",
-            Severity.WARNING,
-            spec.name,
-            "the servers accept commands without a password from other machines, so cluster.yml has security: "
-            "{open: true}",
-            "give it a password, or make sure that a firewall admits only your clients",
-        )
+        yield open_finding(spec)
     if unlike:
         where = ", ".join(str(e) for e in sorted(unlike)[:6])
         yield Finding(

@@ -11,10 +11,12 @@ from collections.abc import Collection, Mapping
 from dataclasses import dataclass, replace
 from pathlib import Path
 
+from shardwright.adapters.bounded_stream import Connect
 from shardwright.app.adopt.adopted_spec import AdoptedSpec
 from shardwright.app.adopt.environment_files import earlier_passwords, loaded, write_environment
 from shardwright.app.adopt.import_instead import offering_import
 from shardwright.app.adopt.look import look
+from shardwright.app.adopt.route import SshLogin, open_route
 from shardwright.app.adopt.tls import TlsClient, TlsFiles, missing_keys
 from shardwright.app.adopt.users import Access
 from shardwright.app.adopt.whole_spec import on_hosts
@@ -26,6 +28,7 @@ from shardwright.model.auth_state import DEFAULT
 from shardwright.model.login import Login
 from shardwright.model.option_words import for_environment
 from shardwright.model.plan import Plan
+from shardwright.model.report import Finding, Severity
 from shardwright.model.run import Command
 from shardwright.model.secret import Secret
 from shardwright.model.security_steps import ChangeTls
@@ -103,6 +106,7 @@ def adopt_environment(
     standalone: bool = False,
     drop: Collection[str] = (),
     tls: TlsFiles | None = None,
+    ssh: SshLogin | None = None,
 ) -> AdoptResult:
     """Write `directory`/`name` for the cluster of the node at `address`. Change nothing else.
 
@@ -116,32 +120,45 @@ def adopt_environment(
         standalone: write a single server as it is, without three new hosts.
         drop: names of the losses that the user accepts.
         tls: the files to connect with; None: without TLS.
+        ssh: the host from which to connect; None: this machine.
 
     Raises:
         SpecError: ``adopt-address``, ``adopt-pods``, ``environment-exists``, or a file or variable can't be read.
-        ObservationError: the node gave no view.
+        ObservationError: the ssh login has failed, or the node gave no view.
         PlanError: a spec can't describe this cluster; lists every reason.
     """
     door, home = _door(address), directory / name
     refuse_existing(directory, name, force=force)
-    access, client = source.access(env, home), TlsClient(tls) if tls else None
-    found = look(door, name, access.login, client, standalone=standalone)
-    whole = on_hosts(found, access, client, drop)
-    adoption, users = whole.adoption, whole.users
-    text = adopted_text(adoption.spec, users.password, address, users.entries, system=whole.system)
-    checked = text.replace("{name: new", "{name: host")  # no placeholders by these names
-    spec = loaded(checked, whole.files, env)
+    access = source.access(env, home)
+    with open_route(ssh) as route:
+        client = TlsClient(tls, route.connect) if tls else None
+        connect = client.open if client else route.connect
+        found = look(door, name, access.login, connect, standalone=standalone, encrypted=tls is not None)
+        owners = route.owners(found.details)
+        whole = on_hosts(found, access, client, drop, owners)
+        adoption, users = replace(whole.adoption, spec=route.in_spec(whole.adoption.spec, found.details)), whole.users
+        text = adopted_text(adoption.spec, users.password, address, users.entries, system=whole.system)
+        checked = text.replace("{name: new", "{name: host")  # no placeholders by these names
+        spec = loaded(checked, whole.files, env)
+        is_running = adoption.spec.mode is not Mode.SENTINEL or adoption.spec.sentinel is not None
+        plan = first_plan(spec, route.connect) if is_running and not whole.keys else None
     if keys := {home / target: origin for origin, target in whole.keys if not (home / target).exists()}:
         adoption = replace(adoption, findings=(*adoption.findings, missing_keys(keys)))
-    is_running = adoption.spec.mode is not Mode.SENTINEL or adoption.spec.sentinel is not None
-    plan = first_plan(spec) if is_running and not whole.keys else None
+    if spec.hosts[0].connect == LOCAL and not owners:
+        adoption = replace(adoption, findings=(_elsewhere(name), *adoption.findings))
     needs_root = whole.system and spec.hosts[0].connect == LOCAL
     return AdoptResult(write_environment(home, text, whole.files), adoption, plan, needs_root)
 
 
-def first_plan(spec: ClusterSpec) -> Plan:
+def _elsewhere(name: str) -> Finding:
+    message = "cluster.yml names this machine as the host, but no process of these servers can be seen here"
+    hint = "if you came through a tunnel, adopt again with --force, and name their host with --ssh"
+    return Finding("adopt-hosts-not-managed", Severity.WARNING, name, message, hint)
+
+
+def first_plan(spec: ClusterSpec, connect: Connect | None = None) -> Plan:
     """Return what an apply of `spec` would do. Asks the servers, and raises the errors of `Mode.preview_plan`."""
-    session = Session(Environment(Path(), spec), HostsPlatform(), Request(Command.PLAN))
+    session = Session(Environment(Path(), spec), HostsPlatform(connect), Request(Command.PLAN))
     with session.context() as context:
         plan = session.mode.preview_plan(context).made
     # Only a deploy changes TLS: it must write the files first.

@@ -31,6 +31,7 @@ _QUESTIONS: tuple[Command, ...] = (
 """Every command is fast or slow. ACL CAT lists them by their original names, even if they are renamed or disabled."""
 _LOCAL_ADDRESS = re.compile(r"(?m)^id=\d+ addr=\S+ laddr=\[?([^/\s]\S*?)\]?:([1-9]\d*) ")
 """The address and port that a client has connected to. Clients of a Unix socket have a path there, or port 0."""
+_SAME_MACHINE = re.compile(r" addr=(?:127\.|(\S+):\d+ laddr=\1:\d+ )")
 
 
 @dataclass(frozen=True, slots=True)
@@ -46,6 +47,8 @@ class ServerDetails:
         login: the user that shardwright is logged in as.
         own_address: the address at which our connection arrived. Behind NAT, it is not the one that we dialled.
         used_addresses: the same for all clients.
+        pid: its process ID.
+        is_near: whether our connection came from its own machine.
     """
 
     users: Mapping[str, User] = field(repr=False)
@@ -56,6 +59,8 @@ class ServerDetails:
     login: str = ""
     own_address: str = ""
     used_addresses: frozenset[str] = frozenset()
+    pid: int = 0
+    is_near: bool = False
 
 
 Details = Mapping[Seat, ServerDetails]
@@ -116,6 +121,7 @@ def _refusal(seat: Seat, command: Command, reply: ReplyError) -> PlanError:
 def _details(replies: Sequence[Reply], commands: Sequence[str], known: Reply) -> ServerDetails:
     info, own_client, clients = map(text_of, replies[2:5])
     login = re.search(r" user=(\S+)", own_client)
+    pid = re.search(r"(?m)^process_id:([0-9]{1,10})", info)
     config = parse_settings(replies[1])
     ports = (config.get("port"), config.get("tls-port"))  # a replica lists its link to the primary, too
     return ServerDetails(
@@ -127,6 +133,8 @@ def _details(replies: Sequence[Reply], commands: Sequence[str], known: Reply) ->
         login=login[1] if login else "",
         own_address="".join(address for address, _ in _LOCAL_ADDRESS.findall(own_client)),
         used_addresses=frozenset(address for address, port in _LOCAL_ADDRESS.findall(clients) if port in ports),
+        pid=int(pid[1]) if pid else 0,
+        is_near=bool(_SAME_MACHINE.search(own_client)),
     )
 
 

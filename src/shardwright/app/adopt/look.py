@@ -13,7 +13,6 @@ from shardwright.adapters.undeclared_seats import AnnouncedAddresses
 from shardwright.app.adopt.adopted_spec import AdoptedSpec, adopted_spec
 from shardwright.app.adopt.details import Details, read_details, read_sentinel_users
 from shardwright.app.adopt.sentinels import not_single, sentinel_spec
-from shardwright.app.adopt.tls import TlsClient
 from shardwright.model.auth_state import DEFAULT
 from shardwright.model.endpoint import Endpoint
 from shardwright.model.login import Login
@@ -36,23 +35,25 @@ class Found:
     sentinel_users: Mapping[Seat, Mapping[str, User]] = field(default_factory=dict, repr=False)
 
 
-def look(door: tuple[str, int], name: str, login: Login | None, tls: TlsClient | None, *, standalone: bool) -> Found:
-    """Read whatever runs at `door`.
+def look(
+    door: tuple[str, int], name: str, login: Login | None, connect: Connect, *, standalone: bool, encrypted: bool
+) -> Found:
+    """Read whatever runs at `door`. `encrypted`: whether `connect` uses TLS.
 
     Raises:
         ObservationError: a server gave no view.
         PlanError: a spec can't describe the layout.
     """
-    places, connect = AnnouncedAddresses(), tls.open if tls else None
+    places = AnnouncedAddresses()
     first = places.seat_at(*door, 0)
     with closing(_EitherLogin(places, login, connect)) as transport:
         state = discover_sentinels(transport, first, places.seat_at)
         if state is not None:
             details = read_details(transport, state.servers)
             password = login.password if login else None
-            adoption = sentinel_spec(name, state, password, standalone=standalone, encrypted=tls is not None)
+            adoption = sentinel_spec(name, state, password, standalone=standalone, encrypted=encrypted)
             return Found(adoption, state.servers, details, read_sentinel_users(transport, state.sentinels))
-    found = look_at_cluster(first, places, name, login, connect, encrypted=tls is not None)
+    found = look_at_cluster(first, places, name, login, connect, encrypted=encrypted)
     if standalone:
         raise not_single(str(first))
     return found

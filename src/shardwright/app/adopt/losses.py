@@ -1,13 +1,12 @@
 """Finds settings that `cluster.yml` has no field for, and refuses each `Loss` that the user has not dropped. Pure.
 
-Settings that clients or their safety depend on are losses. The others, such as syslog, only get a warning.
+Settings that clients or their safety depend on are losses. The others, such as DH parameters, only get a warning.
 """
 
 from __future__ import annotations
 
 import shlex
 from collections.abc import Collection, Iterator, Mapping, Sequence
-from ipaddress import ip_address
 
 from shardwright.app.adopt.details import Details, ServerDetails
 from shardwright.engines import owner
@@ -21,17 +20,17 @@ from shardwright.server.replies import printable
 from shardwright.server.running_settings import SECRETS, ServerFacts, table_of
 
 _REPLACED = frozenset(
-    {"port", "bind", "protected-mode", "replicaof", "availability-zone", "appendonly", "appendfsync", "save"}
+    {"port", "protected-mode", "replicaof", "availability-zone", "appendonly", "appendfsync", "save"}
     | {"cluster-enabled", "cluster-port", "cluster-announce-ip", "cluster-announce-hostname", "replica-announce-ip"}
     | {"cluster-announce-port", "cluster-announce-tls-port", "replica-announce-port"}
     | {"dir", "dbfilename", "appendfilename", "appenddirname", "cluster-config-file", "aclfile"}
-    | {"logfile", "pidfile", "daemonize", "supervised", "unixsocketperm", "unixsocketgroup"}
+    | {"pidfile", "daemonize", "supervised"}
     | {"tls-port", "tls-cluster", "tls-replication", "tls-auth-clients", "tls-expected-peer-name"}
     | {"tls-ca-cert-file", "tls-ca-cert-dir", "tls-cert-file", "tls-key-file"}
 )
 """Reserved directives whose meaning other fields keep, or that only say where the old service has its files."""
 _MINOR = (
-    *("syslog-", "enable-", "tls-session-", "tls-client-", "tls-auto-reload-", "tls-prefer-", "tls-dh-"),
+    *("enable-", "tls-client-", "tls-auto-reload-", "tls-dh-"),
     *("cluster-announce-human-nodename", "bind-source-addr", "rdma-rx-", "rdma-completion-"),
 )
 """The beginnings of reserved directives that clients do not depend on."""
@@ -74,12 +73,7 @@ def _reserved(view: ServerFacts, server: ServerDetails) -> Iterator[tuple[str, s
     has_tls, is_cluster = config.get("tls-port", "0") != "0", config.get("cluster-enabled") == "yes"
     for name, value in config.items():
         directive = table.get(name) if table is not None else None
-        if (
-            directive is None
-            or directive.name != name
-            or directive.alias
-            or (owner(name) is None and name != "unixsocket")
-        ):
+        if directive is None or directive.name != name or directive.alias or owner(name) is None:
             continue
         idle = (name.startswith("tls-") and not has_tls) or (name.startswith("cluster-") and not is_cluster)
         expressed = name in _REPLACED or name in SECRETS or (name, value) == ("tls-auth-clients-user", "CN")
@@ -102,41 +96,6 @@ def unknown_settings(views: Mapping[Seat, ServerFacts], details: Details, known:
         text = f"shardwright does not know the defaults of {printable(', '.join(sorted(names)), 600)}"
         hint = "if you have changed one of them, write it under settings"
         yield Finding("adopt-left-out", Severity.WARNING, "settings", text, hint)
-
-
-def other_addresses(details: Details) -> Iterator[Loss | Finding]:
-    """Managed servers listen on one address. Others are a loss if clients use them, or only they reach the network."""
-    wider = {seat: server for seat, server in details.items() if _listens_on(server) - {server.own_address}}
-    used = {seat: server.used_addresses - {server.own_address} for seat, server in wider.items()}
-    remedy = "adopt each server by the address in your network, and let all clients use that address"
-    if clients := [f"{seat} at {', '.join(sorted(addresses))}" for seat, addresses in used.items() if addresses]:
-        yield Loss("bind", f"clients reach {listed(clients)}; a managed server has only one address", remedy)
-    elif hidden := [seat for seat, server in wider.items() if _hides_network(server)]:
-        bind = wider[hidden[0]].config["bind"]
-        yield Loss("bind", f"{listed(hidden)} listens on {bind}, but cluster.yml would have only loopback", remedy)
-    elif wider:
-        bind = next(iter(wider.values())).config["bind"]
-        yield left_out("bind", f"the servers listen on {bind}; managed servers listen only on their host's address")
-
-
-def _listens_on(server: ServerDetails) -> set[str]:
-    return {address.removeprefix("-") for address in server.config["bind"].split()}
-
-
-def _hides_network(server: ServerDetails) -> bool:
-    """Whether we reached the server by loopback, while other machines may use it. A cluster announces its addresses."""
-    config = server.config
-    is_protected = config["protected-mode"] == "yes" and server.users["default"].open
-    if is_protected or config["cluster-enabled"] == "yes" or not _is_loopback(server.own_address):
-        return False
-    return not all(map(_is_loopback, _listens_on(server)))
-
-
-def _is_loopback(address: str) -> bool:
-    try:
-        return ip_address(address).is_loopback
-    except ValueError:
-        return address == "localhost"
 
 
 def left_out(subject: str, message: str) -> Finding:

@@ -13,6 +13,7 @@ from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import cast
 
+from shardwright.adapters.bounded_stream import Connect
 from shardwright.adapters.tls_stream import TlsStream
 from shardwright.app.adopt.details import Details
 from shardwright.errors import PlanError, Problem, SpecError
@@ -47,8 +48,8 @@ class TlsClient:
         SpecError: ``tls-file``.
     """
 
-    def __init__(self, files: TlsFiles) -> None:
-        self.files = files
+    def __init__(self, files: TlsFiles, connect: Connect) -> None:
+        self.files, self._connect = files, connect
         self.served: dict[Seat, str] = {}
         self._context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
         self._context.check_hostname = False
@@ -69,7 +70,7 @@ class TlsClient:
 
     def open(self, seat: Seat, endpoint: Endpoint, timeout: float) -> socket.socket:
         """See `Connect`."""
-        raw = socket.create_connection((endpoint.host, endpoint.port), timeout)
+        raw = self._connect(seat, endpoint, timeout)
         try:
             stream = TlsStream(raw, self._context, endpoint.host, timeout)
         except BaseException:

@@ -6,10 +6,11 @@ from collections.abc import Collection, Iterable, Iterator, Mapping
 from dataclasses import dataclass, field, replace
 from ipaddress import ip_address
 
-from shardwright.app.adopt.adopted_spec import AdoptedSpec, gravest_first
+from shardwright.app.adopt.adopted_spec import AdoptedSpec, gravest_first, open_finding
 from shardwright.app.adopt.details import Details
+from shardwright.app.adopt.host_settings import with_host_settings, without_host_settings
 from shardwright.app.adopt.look import Found
-from shardwright.app.adopt.losses import other_addresses, reserved_settings, settle, unknown_settings
+from shardwright.app.adopt.losses import reserved_settings, settle, unknown_settings
 from shardwright.app.adopt.modules import adopted_modules
 from shardwright.app.adopt.tls import AdoptedTls, TlsClient, adopted_tls, without_tls
 from shardwright.app.adopt.users import Access, AdoptedUsers, adopted_users
@@ -39,8 +40,12 @@ class WholeSpec:
     system: bool = False
 
 
-def on_hosts(found: Found, access: Access, client: TlsClient | None, drop: Collection[str]) -> WholeSpec:
-    """Complete the spec for servers that stay on their hosts. `drop` names the losses that the user accepts.
+def on_hosts(
+    found: Found, access: Access, client: TlsClient | None, drop: Collection[str], owners: Collection[str] = ()
+) -> WholeSpec:
+    """Complete the spec for servers that stay on their hosts.
+
+    `drop` names the losses that the user accepts. For `owners`, see `with_host_settings`.
 
     Raises:
         PlanError: ``adopt-would-drop``, or the errors of `adopted_users` and `adopted_tls`.
@@ -48,7 +53,13 @@ def on_hosts(found: Found, access: Access, client: TlsClient | None, drop: Colle
     details = found.details
     spec = _behind_nat(found.adoption.spec, details)
     tls = adopted_tls(spec, details, client) if client else AdoptedTls(spec, (*without_tls(details),))
-    whole = _whole(found, tls.spec, _users(found, access), (*tls.notes, *other_addresses(details)), drop)
+    spec, notes = with_host_settings(tls.spec, details, owners)
+    users = _users(found, access)
+    # We came by loopback, but other machines reach the servers, too.
+    if users.open and not spec.security.open and spec.listeners.beyond_loopback:
+        spec = replace(spec, security=replace(spec.security, open=True))
+        notes.append(open_finding(spec))
+    whole = _whole(found, spec, users, (*tls.notes, *notes), drop)
     return replace(
         whole,
         files={**whole.files, **{path: Secret(text) for path, text in tls.files.items()}},
@@ -62,7 +73,8 @@ def in_pods(found: Found, access: Access, drop: Collection[str]) -> WholeSpec:
     users = _users(found, access)
     if users.open and users.entries and access.login is None:
         users = AdoptedUsers(notes=[*_beside_open_default(users)], open=True)
-    return _whole(found, found.adoption.spec, users, without_tls(found.details), drop)
+    spec, losses = without_host_settings(found.adoption.spec, found.details)
+    return _whole(found, spec, users, (*without_tls(found.details), *losses), drop)
 
 
 def _users(found: Found, access: Access) -> AdoptedUsers:

@@ -50,7 +50,7 @@ def read_losses(session: Session, servers: Sequence[Seat], sentinels: Sequence[S
     with closing(session.open_transport(security.login)) as main:
         rotation = Rotation(security, main, session.open_transport)
         answers = rotation.transport_with_working_logins(rotation.survey(servers)).ask(requests, timeout=TIMEOUT)
-    declared = [name for name, _ in (*topology.settings, *topology.live)]
+    declared = [name for name, _ in (*topology.settings, *topology.live, *session.environment.spec.settings)]
     logins: dict[str, list[Seat]] = {}
     settings: dict[str, list[Seat]] = {}
     for seat, answer in answers.items():
@@ -119,6 +119,9 @@ def _lost_settings(info: Reply, config: Reply, declared: Sequence[str]) -> Itera
     fields, values = parse_fields(text_of(info)), parse_settings(config)
     product = "valkey" if "valkey_version" in fields else "redis"
     server = _Server(product, fields.get(f"{product}_version", ""), values)
+    for name in ("unixsocket", "logfile"):  # each server has its own, so `undeclared` skips them
+        if values.get(name) and name not in declared:
+            yield f"the setting {name} {printable(values[name])}"
     for directive, value in undeclared(server, declared):
         if values.get("cluster-enabled") == "yes" or not directive.name.startswith("cluster-"):
             yield f"the setting {directive.name} {printable(value)}"

@@ -10,6 +10,8 @@ import click
 from shardwright.frontends.cli.command_run import environment_argument, exits_with_code, find_file, read_environment
 from shardwright.report.output import echo, echo_data
 
+_SSH_FILE = click.Path(exists=True, dir_okay=False)
+
 
 @click.command()
 @environment_argument
@@ -52,6 +54,10 @@ def render(environment: str, host: str | None, out: Path | None) -> None:
 @click.option("--cacert", type=click.Path(path_type=Path), help="Connect with TLS, and trust this CA.")
 @click.option("--cert", type=click.Path(path_type=Path), help="With TLS: the certificate to log in with.")
 @click.option("--key", type=click.Path(path_type=Path), help="With TLS: the key of that certificate.")
+@click.option("--ssh", metavar="[USER@]HOST[:PORT]", help="Connect from this host. 127.0.0.1 is then that host.")
+@click.option("--ssh-key", type=_SSH_FILE, help="With --ssh: the private key. Default: as in ssh.")
+@click.option("--ssh-known-hosts", type=_SSH_FILE, help="With --ssh: the hosts' keys. Default: as in ssh.")
+@click.option("--ssh-config", type=_SSH_FILE, help="With --ssh: the configuration. Default: ~/.ssh/config.")
 @click.option("--drop", multiple=True, metavar="NAME", help="Leave out what a refusal has named. Repeatable.")
 @click.option("--name", default="adopted", show_default=True, help="Name of the environment and the cluster.")
 @click.option("--directory", type=click.Path(file_okay=False, path_type=Path), default=Path("inventories"))
@@ -68,6 +74,10 @@ def adopt(
     cacert: Path | None,
     cert: Path | None,
     key: Path | None,
+    ssh: str | None,
+    ssh_key: str | None,
+    ssh_known_hosts: str | None,
+    ssh_config: str | None,
     drop: tuple[str, ...],
     name: str,
     directory: Path,
@@ -81,12 +91,15 @@ def adopt(
     Name any of its nodes, a Sentinel, a server without Sentinels, or the labels of its pods on Kubernetes.
     """
     from shardwright.app.adopt.cluster import PasswordSource, adopt_environment, adoption_text
+    from shardwright.app.adopt.route import SshLogin
     from shardwright.app.adopt.tls import TlsFiles
 
     if (cert and not cacert) or (key and not cert):
         raise click.UsageError("--key needs --cert, and --cert needs --cacert")
-    if "=" in address and (cacert or standalone):
-        raise click.UsageError("--cacert and --standalone are not for pods")
+    if "=" in address and (cacert or standalone or ssh):
+        raise click.UsageError("--ssh, --cacert and --standalone are not for pods")
+    if ssh is None and (ssh_key or ssh_known_hosts or ssh_config):
+        raise click.UsageError("--ssh-key, --ssh-known-hosts and --ssh-config need --ssh")
     source = PasswordSource(variable, file, user)
     if "=" in address:
         from shardwright.app.adopt.pods import adopt_pods
@@ -113,6 +126,7 @@ def adopt(
             standalone=standalone,
             drop=drop,
             tls=TlsFiles(cacert, cert, key) if cacert else None,
+            ssh=SshLogin(ssh, ssh_key, ssh_known_hosts, ssh_config) if ssh is not None else None,
         )
         lines = adoption_text(done)
     echo("\n".join(lines))

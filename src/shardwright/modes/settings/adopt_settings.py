@@ -50,6 +50,9 @@ def adopted_settings(views: Mapping[Seat, ServerFacts], own: Collection[str]) ->
         each = "; ".join(f"{one or 'empty'} on {listed(where)}" for one, where in values.items())
         if name in written:
             findings.append(_differing(name, each, value))
+        elif name.startswith("syslog-"):  # such as redis_6379 and redis_6380; no client depends on it
+            message, hint = f"{name} is {each}: cluster.yml has none of them", "write one value under settings"
+            findings.append(Finding("adopt-left-out", Severity.WARNING, name, message, hint))
         else:
             remedy = "give all servers one value; or drop it here, and then write one under settings"
             losses.append(Loss(name, f"several values of {name}: {each}", remedy))
@@ -96,5 +99,5 @@ def port_refusals(views: Mapping[Seat, ObservedServer], *, encrypted: bool) -> I
         yield PlanError(
             "adopt-port-mapped",
             f"{len(mapped)} nodes are known by another port than they listen on: {listed(mapped)}",
-            hint="cluster.yml has one port for both, so servers behind mapped ports or tunnels can't be adopted",
+            hint="cluster.yml has one port for both; in place of a tunnel, adopt through ssh: shardwright explain adopt",
         )

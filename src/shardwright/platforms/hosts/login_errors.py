@@ -23,11 +23,12 @@ _CHANGED_HINT = (
 _REVOKED_HINT = (
     "the key may be stolen: find out which machine answers there, and give the host a new key or certificate"
 )
+LOGIN_FIELDS = "ssh.user and ssh.key in cluster.yml"
 _SHOWN = 400
 """Characters at the end of the words that an error quotes."""
 
 
-def login_error(host: HostSpec, words: str, *, login: str = "ssh.user and ssh.key in cluster.yml") -> ObservationError:
+def login_error(host: HostSpec, words: str, *, login: str = LOGIN_FIELDS) -> ObservationError:
     """The error for a host that can't be reached, has the wrong host key, or refuses the login.
 
     Args:

@@ -6,6 +6,7 @@ server does not start if two of its addresses overlap.
 
 from __future__ import annotations
 
+from collections.abc import Iterable
 from dataclasses import dataclass
 from ipaddress import IPv4Address, IPv6Address, ip_address
 
@@ -76,3 +77,9 @@ class Listeners:
             loopback = "127.0.0.1" if one.ip.version == 4 else "::1"
             addresses.append(loopback if one.ip.is_unspecified else str(one.ip))
         return tuple(dict.fromkeys(addresses))
+
+
+def covers(listeners: Iterable[Listener], address: str) -> bool:
+    """Whether clients of this IP address reach one of the listeners."""
+    ip = ip_address(address)
+    return any(one.ip == ip or (one.ip.is_unspecified and one.ip.version == ip.version) for one in listeners)

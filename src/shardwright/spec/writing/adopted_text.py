@@ -12,7 +12,7 @@ from ipaddress import ip_address
 from types import MappingProxyType
 
 from shardwright.spec.checks.addresses import PLACEHOLDERS
-from shardwright.spec.model import ClusterSpec, HostSpec, Mode, Persistence
+from shardwright.spec.model import ClusterSpec, HostSpec, Mode, Persistence, Transport
 from shardwright.spec.model.tls import Tls
 from shardwright.spec.values.names import LOCAL
 from shardwright.spec.writing.scaffold import scalar
@@ -21,6 +21,7 @@ Fields = Mapping[str, object]
 Users = Mapping[str, Fields]
 _NO_USERS: Users = MappingProxyType({})
 _DEFAULT_PERSISTENCE = Persistence()
+_DEFAULT_USER = "shardwright"
 _DOMAINS = "none, host, rack or zone"
 _SSH = "ssh: {user: deploy, key: ~/.ssh/id_ed25519} # without this line, your ssh configuration decides"
 
@@ -37,12 +38,11 @@ def adopted_text(
         users: the fields of each user.
         system: whether servers on loopback are a service of this machine, and not a user's own processes.
     """
-    local = all(ip_address(h.address).is_loopback for h in spec.hosts)
-    ssh = _SSH if spec.hosts[0].name in PLACEHOLDERS else f"# {_SSH}"  # an example must not reach real hosts
+    local = spec.transport is not Transport.SSH and all(ip_address(h.address).is_loopback for h in spec.hosts)
     parts = [
         *_head(spec, door),
         *([] if spec.mode is Mode.STANDALONE else [f"spread: {spec.spread.value} # as it is now: {_DOMAINS}"]),
-        *(_this_machine(spec, system) if local else ["", ssh]),
+        *(_this_machine(spec, system) if local else ["", *_login(spec), *_user(spec)]),
         "",
         *_hosts(spec, local),
         "",
@@ -107,9 +107,23 @@ def _head(spec: ClusterSpec, door: str) -> list[str]:
     return [*lines, f"bus_offset: {spec.bus_offset}"] if spec.bus_offset != 10_000 else lines
 
 
+def _login(spec: ClusterSpec) -> list[str]:
+    if spec.transport is not Transport.SSH:
+        return [_SSH if spec.hosts[0].name in PLACEHOLDERS else f"# {_SSH}"]  # an example must not reach real hosts
+    names = ("user", "port", "key", "known_hosts", "config", "jump")
+    login = {name: getattr(spec.hosts[0].ssh, name) for name in names}
+    return [f"ssh: {_flow(login)}", "transport: ssh # commands reach each server through its host"]
+
+
+def _user(spec: ClusterSpec) -> list[str]:
+    if spec.user == _DEFAULT_USER:
+        return []
+    return [f"user: {scalar(spec.user)} # as now, so that the socket and the log keep their owner"]
+
+
 def _this_machine(spec: ClusterSpec, system: bool) -> list[str]:
     if system:
-        return ["", "service_manager: auto # a service of this machine: deploy as root"]
+        return ["", "service_manager: auto # a service of this machine: deploy as root", *_user(spec)]
     return [
         "",
         "ssh: {sudo: false}",
@@ -132,7 +146,10 @@ def _host(host: HostSpec, local: bool) -> str:
     fields = [f"name: {host.name}", *(f"{name}: {json.dumps(ip) if ':' in ip else ip}" for name, ip in addresses if ip)]
     fields += [f"hostname: {host.hostname}"] if host.hostname else []
     fields += [f"zone: {scalar(host.zone)}"] if host.zone else []
-    fields += [f"connect: {json.dumps(LOCAL)}"] if local else []
+    if local:
+        fields.append(f"connect: {json.dumps(LOCAL)}")
+    elif host.connect and (host.connect != host.announced or ip_address(host.address).is_loopback):
+        fields.append(f"connect: {scalar(host.connect)}")
     ports = f"ports: [{', '.join(map(str, host.ports))}]" if host.ports else "instances: 0"
     return ", ".join([*fields, ports])
 

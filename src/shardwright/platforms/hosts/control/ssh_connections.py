@@ -94,6 +94,10 @@ class SshConnections:
             raise ConnectionError(f"ssh to {error.message}") from error
         return forwarded(transport, host.name, endpoint, seconds)
 
+    def require_login(self, host: HostSpec) -> None:
+        """Log in now. Unlike `forward`, it raises the `ObservationError` that says why that fails."""
+        self._transport(host)
+
     def reset(self, host: HostSpec) -> None:
         """See `Connections.reset`."""
         self._failures.pop(host.name, None)

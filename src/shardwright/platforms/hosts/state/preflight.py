@@ -46,7 +46,7 @@ from shardwright.platforms.hosts.state.system_programs import system_program_ref
 from shardwright.platforms.hosts.state.unseen_parts import unseen_error
 from shardwright.platforms.hosts.storage.stale_mounts import stale_errors
 from shardwright.platforms.hosts.takeover import refusals as takeover
-from shardwright.platforms.hosts.takeover.old_servers import old_servers
+from shardwright.platforms.hosts.takeover.old_servers import adopt_command, old_servers
 from shardwright.server.rejected_lines import rejected_lines, rejected_tls_fields
 from shardwright.server.restore_access import is_restoring
 from shardwright.spec.model import ClusterSpec, HostSpec, ServiceManager
@@ -90,7 +90,7 @@ def refusals(spec: ClusterSpec, host: HostSpec, blueprint: Blueprint, state: Hos
         *marked_for_others(who, blueprint, state, {one.name for one in spec.hosts}),
         *shared_directories(who, blueprint, state),
     ]
-    return (*found, *refused_changes(who, blueprint, state), *_services(who, blueprint, state))
+    return (*found, *refused_changes(who, blueprint, state), *_services(who, host, blueprint, state))
 
 
 def blind_spot(host: HostSpec, blueprint: Blueprint, state: HostState) -> ShardwrightError | None:
@@ -327,7 +327,7 @@ def _port_taken(who: str, instance: Instance, ports: list[int], pid: int | None,
     )
 
 
-def _services(who: str, blueprint: Blueprint, state: HostState) -> Iterator[ShardwrightError]:
+def _services(who: str, host: HostSpec, blueprint: Blueprint, state: HostState) -> Iterator[ShardwrightError]:
     for pid, unit in _distribution_services(blueprint, state).items():
         if unit in neighbour_units(blueprint, state):
             yield PlanError(
@@ -339,8 +339,8 @@ def _services(who: str, blueprint: Blueprint, state: HostState) -> Iterator[Shar
         yield PlanError(
             "distribution-service-running",
             f"{who}: {unit} runs (pid {pid}) and may hold data; it was left alone",
-            hint=f"to keep it, adopt it, and take it over as root; if nobody needs it: "
-            f"systemctl disable --now {unit}; then run again",
+            hint=f"to keep it:  {adopt_command(host, pid, state)}  and deploy what that writes, as root or with sudo; "
+            f"if nobody needs it: systemctl disable --now {unit}; then run again",
         )
 
 

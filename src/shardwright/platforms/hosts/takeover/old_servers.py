@@ -2,12 +2,16 @@
 
 from __future__ import annotations
 
+import shlex
 from dataclasses import dataclass
 from ipaddress import ip_address
 
+from shardwright.model.endpoint import host_port
 from shardwright.platforms.hosts.blueprint.model import Blueprint, Instance
 from shardwright.platforms.hosts.state.model import HostState, Origin, ProcessState, Starter
 from shardwright.platforms.hosts.state.running_instances import is_running, server_process
+from shardwright.spec.model import HostSpec
+from shardwright.spec.values.names import LOCAL
 
 _LOGINS = ("ssh.service", "sshd.service")
 _SHELLS = ("sh", "dash", "bash")
@@ -98,6 +102,27 @@ def _starters(instance: Instance, origin: Origin, state: HostState) -> tuple[Sta
 def listening_addresses(instance: Instance, pid: int, state: HostState) -> tuple[str, ...]:
     """The addresses at which a process accepts the clients of `instance`."""
     return tuple(address for held, address in state.addresses if held == (instance.client_ports[0], pid))
+
+
+def adopt_command(host: HostSpec, pid: int, state: HostState) -> str:
+    """The command that adopts the server with this process ID, with the login that the host has now."""
+    port = min((port for port, holder in state.listeners if holder == pid), default=6379)
+    heard = [ip_address(address) for held, address in state.addresses if held == (port, pid)]
+    # Loopback is the one address that a server in protected mode serves.
+    best = min(heard, key=lambda ip: (ip.version, not ip.is_loopback), default=ip_address("127.0.0.1"))
+    loopback = "127.0.0.1" if best.version == 4 else "::1"
+    words = ["shardwright", "adopt", host_port(loopback if best.is_unspecified else str(best), port)]
+    if host.connect != LOCAL:
+        ssh, name = host.ssh, host.connect or host.address
+        target = host_port(name, ssh.port) if ssh.port else name
+        words += ["--ssh", f"{ssh.user}@{target}" if ssh.user else target]
+        for flag, file in (
+            ("--ssh-key", ssh.key),
+            ("--ssh-known-hosts", ssh.known_hosts),
+            ("--ssh-config", ssh.config),
+        ):
+            words += [flag, file] if file else []
+    return shlex.join(words)
 
 
 def _has_address(instance: Instance, pid: int, state: HostState) -> bool:

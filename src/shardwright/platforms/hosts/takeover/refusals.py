@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Iterator
-from ipaddress import ip_address
 
 from shardwright.errors import ApplyError, PlanError, ShardwrightError
 from shardwright.model.hazard_kind import HazardKind
@@ -21,6 +20,7 @@ from shardwright.platforms.hosts.takeover.old_servers import (
     old_servers,
 )
 from shardwright.spec.model import ClusterSpec
+from shardwright.spec.model.listeners import covers
 
 _SUPERVISORS = ("supervisord", "runsv", "s6-supervise", "supervise", "monit", "circusd", "daemon")
 _AS_ROOT = "use service_manager: systemd, and a login with sudo"
@@ -89,7 +89,7 @@ def hazards(spec: ClusterSpec, blueprint: Blueprint, state: HostState) -> Iterat
         yield Hazard(
             HazardKind.TAKE_OVER,
             name,
-            f"{text}its data{_lost_addresses(old, state)}{_other_disk(old, blueprint, state)}",
+            f"{text}its data{_lost_addresses(old, blueprint, state)}{_other_disk(old, blueprint, state)}",
         )
         if not spec.replicas and old.instance in blueprint.servers:
             text = f"{name} has no replica: it serves no client until its data is copied and loaded"
@@ -99,11 +99,11 @@ def hazards(spec: ClusterSpec, blueprint: Blueprint, state: HostState) -> Iterat
         yield Hazard(HazardKind.TAKE_OVER, instance.name, text)
 
 
-def _lost_addresses(old: OldServer, state: HostState) -> str:
-    wanted = old.instance.endpoint.host
+def _lost_addresses(old: OldServer, blueprint: Blueprint, state: HostState) -> str:
     heard = listening_addresses(old.instance, old.process.pid, state)
-    others = [address for address in heard if ip_address(address) != ip_address(wanted)]
-    return f"; it would listen only on {wanted}, no longer on {', '.join(others)}" if others else ""
+    lost = [address for address in heard if not covers(blueprint.listeners, address)]
+    wanted = ", ".join(str(one.ip) for one in blueprint.listeners)
+    return f"; it would listen only on {wanted}, no longer on {', '.join(lost)} (see settings.bind)" if lost else ""
 
 
 def _other_disk(old: OldServer, blueprint: Blueprint, state: HostState) -> str:

@@ -113,12 +113,14 @@ def _no_view(silence: Silence) -> ObservationError:
         "unauthorised": "give the cluster's password: --password-env NAME or --password-file FILE; "
         "for an ACL user, also --user NAME",
         "not-a-cluster-node": f"it runs without cluster-enabled; name a node of a cluster.  Or {IMPORT_INSTEAD}",
-        "refused": "is that the client port, and does the server run?",
-        "protected": "give its servers a password, or adopt them on their own machine",
+        "refused": "is that the client port, and does the server run? If it listens only on loopback, "
+        "adopt 127.0.0.1:PORT with --ssh USER@HOST",
+        "protected": "give its servers a password, or adopt 127.0.0.1:PORT with --ssh USER@HOST",
     }
+    otherwise = "is that port open from here? If not: --ssh USER@HOST. For TLS: --cacert FILE --cert FILE --key FILE"
     detail = "the server refuses this login" if silence.reason == "unauthorised" else silence.detail
     return ObservationError(
         "adopt-no-view",
         f"{silence.seat} did not answer ({silence.reason}: {detail})",
-        hint=hints.get(silence.reason, "is that port open from here? For TLS: --cacert FILE --cert FILE --key FILE"),
+        hint=hints.get(silence.reason, otherwise),
     )
