@@ -16,6 +16,7 @@ from redis.retry import Retry
 from tests.kit.engines.releases import releases
 from tests.kit.fake_cluster.transport import Killed
 from tests.kit.loopback.sentinels import machine_in
+from tests.kit.loopback.servers import bundled_binary
 from tests.kit.waiting import wait_for
 
 from shardwright.errors import ShardwrightError
@@ -261,3 +262,25 @@ def test_a_selector_stays_and_the_pause_is_long_if_it_allows_greetings(tmp_path,
         assert max(batch[0][2] for _, batch in fault.effects if "PAUSE" in batch[0]) == pause
         assert_serves_without_loss(machine, writer)
         assert configuration(machine) == before
+
+
+class HurriedSentinel(FaultyTransport):
+    """For the first request of a failover, the Sentinel's INFO period is so short that it trusts no replica."""
+
+    def ask_one(self, seat, batch, timeout):
+        if self.fault.has_come or "FAILOVER" not in batch[0]:
+            return super().ask_one(seat, batch, timeout)
+        self.fault.has_come = True
+        time.sleep(0.01)  # so that its last INFO is older than three periods
+        period = ("SENTINEL", "DEBUG", "INFO-PERIOD")
+        return self.inner.ask({seat: ((*period, "1"), *batch, (*period, "10000"))}, timeout=timeout)[seat][1:-1]
+
+
+@pytest.mark.long
+def test_a_sentinel_that_finds_no_replica_for_a_moment_is_asked_again(tmp_path):
+    with serving(tmp_path, bundled_binary()) as (machine, _):
+        fault = Fault(lambda _: False, kind="hurry")
+        machine.wrap = lambda transport: HurriedSentinel(transport, fault)
+        machine.deploy(f"here:{machine.ports[2]}")
+        assert fault.has_come
+        assert primaries(machine) == [machine.ports[2]]

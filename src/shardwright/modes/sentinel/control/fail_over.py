@@ -90,7 +90,7 @@ def send_failover(step: Failover, topology: Topology, state: State, context: Run
 
             # From here on, a replica may be promoted. While that is in doubt, the pause and the ban must stay.
             ending = restore
-            answer = _ask(leading_sentinel(topology), fail_over(topology.primary_name), context)
+            answer = _request_failover(step, topology, context)
             if refused := _failure(answer):
                 if not refused.startswith("INPROG"):
                     ending = release
@@ -141,6 +141,20 @@ def _pause_until_caught_up(step: Failover, seconds: int, settings: Iterable[str]
     if not wanted or not _await(has_caught_up, CATCH_UP, step, context) or context.clock.now() > last_start:
         return f"{step.node} did not catch up with {step.primary} within {CATCH_UP:.0f} s"
     return ""
+
+
+def _request_failover(step: Failover, topology: Topology, context: RunContext) -> Answer:
+    """Ask again while the Sentinel finds no replica. That refusal has started nothing.
+
+    The guard of a replica that has just synced shortens the Sentinels' INFO period. Until their next look, all that
+    they know about replicas is too old for them.
+    """
+    for _ in Wait(context.clock, NEWS_LIMIT, pause=0.1):
+        answer = _ask(leading_sentinel(topology), fail_over(topology.primary_name), context)
+        if not _failure(answer).startswith("NOGOODSLAVE"):
+            break
+        _pause(step.primary, context)
+    return answer
 
 
 def _await_promotion(step: Failover, limit: float, context: RunContext) -> str:
