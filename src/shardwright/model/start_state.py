@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 
+from shardwright.errors import PlanError
 from shardwright.model.hazard_kind import HazardKind
 from shardwright.model.option_words import ENVIRONMENT
 from shardwright.model.plan import Hazard
@@ -28,6 +29,7 @@ class StartState:
         old_runner: what runs the server, in words, if no deploy has started it. Only a takeover replaces such a process.
         storage_loss: why the server would come back without its data files, in words; empty if it keeps them.
         fork_room: bytes that forks can take within all limits of its host and its cgroups; None if unknown.
+        refusal: why it would not start with its new file, unless a deploy has prepared the host; else None.
     """
 
     pid: int
@@ -42,6 +44,7 @@ class StartState:
     old_runner: str = ""
     storage_loss: str = ""
     fork_room: int | None = None
+    refusal: PlanError | None = None
 
 
 def storage_losses(starts: Mapping[Seat, StartState]) -> dict[Seat, str]:

@@ -1,5 +1,7 @@
 """Loopback over ssh, wildcards and sockets on a host with systemd. Judged by clients on the host, and beside it."""
 
+import socket
+
 import pytest
 import redis
 from tests.kit.hints.advice import advised
@@ -96,27 +98,61 @@ def test_the_verbs_reach_a_server_on_loopback(project):
     assert "hello" in project.succeeds("cli", "get", "greeting")
 
 
-@pytest.mark.parametrize("mode", ["shards: 1", "mode: sentinel"])
-def test_with_a_wildcard_a_primary_still_hands_over_and_returns(project, mode):
+@pytest.mark.parametrize(("mode", "count"), [("shards: 3", 6), ("mode: sentinel", 2)])
+def test_with_a_wildcard_a_primary_still_hands_over_and_returns(project, mode, count):
     address = project.host.address
     fields = (mode, "replicas: 1\nspread: none", PASSWORD)
-    project.describe(*fields, address=address, instances=2)
+    project.describe(*fields, address=address, instances=count)
     project.succeeds("deploy")
-    project.describe(*fields, "settings: {bind: '* -::*'}", address=address, instances=2)
+    project.describe(*fields, "settings: {bind: '* -::*'}", address=address, instances=count)
     project.succeeds("deploy")
     project.succeeds("drift", "--hosts")
 
     network, _, last = address.rpartition(".")
     second = f"{network}.{int(last) + 100}"
     project.shell(f"ip address add {second}/32 dev lo")
-    servers = {port: redis.Redis(second, port, password=CANARY, socket_timeout=30) for port in (6379, 6380)}
-    primary, replica = sorted(servers, key=lambda port: servers[port].info()["role"])
-    servers[primary].set("greeting", "hello")
+    servers = {
+        port: redis.Redis(second, port, password=CANARY, socket_timeout=30) for port in range(6379, 6379 + count)
+    }
+    primary = next(port for port, server in servers.items() if server.info()["role"] == "master")
+    project.succeeds("cli", f"h1:{primary}", "set", "greeting", "hello")
     project.shell(f"systemctl restart shardwright-app@{primary}")
     wait_for(lambda: servers[primary].info().get("master_link_status") == "up", limit=120)
     assert servers[primary].info()["master_host"] == address
-    assert servers[replica].get("greeting") == b"hello"
+    assert "hello" in project.succeeds("cli", "get", "greeting")
 
-    project.describe(*fields, "settings: {bind: '* -::*'}", address=second, instances=2)
+    project.describe(*fields, "settings: {bind: '* -::*'}", address=second, instances=count)
     refused = project.shardwright("deploy", ".")
     assert "[address-changed]" in refused.out + refused.err, refused
+
+
+@pytest.mark.parametrize(
+    "mode", ["shards: 3", "mode: sentinel\nsentinel: {down_after: 5}"], ids=["cluster", "sentinel"]
+)
+def test_several_servers_on_loopback_pass_a_drill(project, mode):
+    fields = "transport: ssh\nreplicas: 1\nspread: none\nsettings: {unixsocket: '/run/app/{port}.sock'}"
+    project.describe(mode, fields, instances=6 if "shards" in mode else 2)
+    project.succeeds("deploy")
+    project.succeeds("drill", "--confirm-drill", "app")
+    assert project.shell("stat -c %F /run/app/6379.sock /run/app/6380.sock").split() == ["socket", "socket"]
+
+
+def test_a_further_address_is_awaited_and_behind_the_firewall(project):
+    network, _, last = project.host.address.rpartition(".")
+    second = f"{network}.{int(last) + 100}"
+    fields = (ALONE, PASSWORD, f"settings: {{bind: {second}}}")
+    project.shell("apt-get update && apt-get install -y nftables")
+    project.describe(*fields, f"firewall: {{clients: [{network}.2]}}")
+    refused = project.shardwright("deploy", ".")
+    assert "[address-not-there]" in refused.out + refused.err, refused
+    project.shell(f"ip address add {second}/32 dev lo")
+    project.succeeds("deploy")
+    with pytest.raises(TimeoutError):
+        socket.create_connection((second, 6379), 2)
+
+    project.describe(*fields, f"firewall: {{clients: [{network}.1]}}")
+    project.succeeds("deploy")
+    project.shell(f"ip address del {second}/32 dev lo && systemctl restart --no-block shardwright-app@6379")
+    wait_for(lambda: f"does not have the address {second}" in project.shell("journalctl -o cat"), limit=60)
+    project.shell(f"ip address add {second}/32 dev lo && systemctl start shardwright-app@6379")
+    assert client(second, 6379).ping()

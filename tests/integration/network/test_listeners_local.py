@@ -62,6 +62,7 @@ def test_a_socket_replaces_nothing_returns_when_deleted_and_goes_alone(local, so
         other.bind(str(path))
         other.listen()
         assert says(done := local.shardwright("deploy", ".", *CONSENT), 4, "would get its clients"), done
+        assert says(done := local.shardwright("restart", ".", *CONSENT), 4, "would get its clients"), done
     assert says(done := local.shardwright("deploy", "."), 4, "restarts-without-replica"), done
     assert local.config(port) == before
     deploy(local, *CONSENT)

@@ -80,6 +80,9 @@ def _context(session: Session) -> Iterator[RunContext]:
         if stopped := [seat for seat in chosen if seat not in starts]:
             text = f"{count(len(stopped), 'server does', 'servers do')} not run: {listed(stopped)}"
             raise PlanError("deployment-stopped", text, hint=f"shardwright start {ENVIRONMENT}  starts what is stopped")
+        for seat in chosen:
+            if refusal := starts[seat].refusal:
+                raise refusal
         yield replace(context, supervisor=_Asked(context.supervisor, chosen))
 
 

@@ -31,6 +31,7 @@ from shardwright.platforms.hosts.blueprint.paths import HostPaths
 from shardwright.platforms.hosts.blueprint.template_values import HostValues, Running
 from shardwright.platforms.hosts.firewall.wanted import rules_of
 from shardwright.platforms.hosts.seats import endpoints_of
+from shardwright.spec.inventory import is_ip
 from shardwright.spec.model import ClusterSpec, ServiceManager
 from shardwright.spec.model.mounts import NFS_OPTIONS, MountSpec
 
@@ -107,7 +108,7 @@ def blueprint(
         ca=site.paths.ca if certificates is not None else "",
         layout=site.layout,
         modules=spec.modules,
-        listeners=spec.listeners.on(site.host.address),
+        listeners=spec.listeners.on(site.host.address) if is_ip(site.host.address) else (),
         socket_group=spec.setting("unixsocketgroup", ""),
         announce=site.host.announce,
         needs=needs,

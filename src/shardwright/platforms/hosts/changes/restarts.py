@@ -12,6 +12,7 @@ import shlex
 from collections.abc import Collection, Iterator, Sequence
 
 from shardwright.errors import PlanError
+from shardwright.model.option_words import ENVIRONMENT
 from shardwright.model.script_output import Output
 from shardwright.model.seat import Seat
 from shardwright.model.start_state import StartState
@@ -31,9 +32,11 @@ from shardwright.platforms.hosts.changes.plan import (
 from shardwright.platforms.hosts.changes.service_commands import RESTART_SECONDS
 from shardwright.platforms.hosts.state import host_questions
 from shardwright.platforms.hosts.state.data_directories import DELETED
-from shardwright.platforms.hosts.state.listeners import has_other_addresses, lacks_socket
+from shardwright.platforms.hosts.state.deployed_guard import has_current_guard
+from shardwright.platforms.hosts.state.listeners import has_other_addresses, lacks_socket, listener_refusals
 from shardwright.platforms.hosts.state.memory_rooms import memory_rooms
 from shardwright.platforms.hosts.state.model import HostState
+from shardwright.platforms.hosts.state.named_paths import named_path_refusals
 from shardwright.platforms.hosts.state.running_instances import is_running, server_process
 from shardwright.platforms.hosts.takeover.old_servers import OldServer, old_servers
 from shardwright.platforms.hosts.takeover.script import facts
@@ -69,6 +72,7 @@ def _start(instance: Instance, blueprint: Blueprint, state: HostState, rooms: Se
         coming=state.engine,
         reason="; ".join((*_module_reasons(instance, content, state), *_listener_reasons(instance, blueprint, state))),
         storage_loss=_storage_loss(instance, blueprint, state) if instance in blueprint.servers else "",
+        refusal=restart_refusal(blueprint, state),
         fork_room=min((room.for_forks for room in rooms), default=None),
     )
 
@@ -102,6 +106,17 @@ def _listener_reasons(instance: Instance, blueprint: Blueprint, state: HostState
 def instances_at(blueprint: Blueprint, nodes: Collection[Seat]) -> tuple[Instance, ...]:
     """The processes of the blueprint whose seats are in `nodes`."""
     return tuple(instance for instance in blueprint.instances if instance.spoken_to in nodes)
+
+
+def restart_refusal(blueprint: Blueprint, state: HostState) -> PlanError | None:
+    """Why a server would not come back with the addresses and paths of its new file; None if nothing says so."""
+    who = blueprint.host
+    errors = [*listener_refusals(who, blueprint, state), *named_path_refusals(who, blueprint, state)]
+    # The guard of an earlier release would take the wildcard for the server's address.
+    if any(one.ip.is_unspecified for one in blueprint.listeners) and not has_current_guard(blueprint, state):
+        text, hint = f"{who}: {blueprint.guard} is not up to date", f"shardwright deploy {ENVIRONMENT}  updates it"
+        errors.append(PlanError("changes-pending", text, hint=hint))
+    return errors[0] if errors else None
 
 
 def restart_changes(blueprint: Blueprint, state: HostState, instances: Sequence[Instance]) -> tuple[Change, ...]:

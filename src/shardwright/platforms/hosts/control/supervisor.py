@@ -115,6 +115,9 @@ class HostsSupervisor:
 
     def _restart(self, look: ObservedHost, instances: tuple[Instance, ...]) -> str:
         """Why the restart failed; empty if it succeeded."""
+        # A deploy has checked the host. `apply` has not, and a restart writes the server's new file, too.
+        if not self._takes_over and (refusal := restarts.restart_refusal(look.blueprint, look.state)):
+            return f"[{refusal.code}] {refusal.message}; hint: {refusal.hint}"
         found = restarts.restart_changes(look.blueprint, look.state, instances)
         script = restarts.restart_script(look.blueprint, look.state, found)
         try:
