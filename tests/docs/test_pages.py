@@ -7,8 +7,11 @@ import re
 import pytest
 import yaml
 from tests.docs.pages import ROOT, anchors, first_cells, pages, section, without_code
+from tests.kit.engines.releases import RELEASES
 
 from shardwright.errors import ApplyError, ObservationError, PlanError, SpecError
+from shardwright.model.hazard_kind import HazardKind
+from shardwright.model.option_words import STANDING
 from shardwright.spec import load as spec_file
 from shardwright.spec.schema import document as schema
 
@@ -38,7 +41,7 @@ def test_rows_have_as_many_cells_as_their_table() -> None:
 def test_the_index_names_every_page() -> None:
     index = (ROOT / "docs" / "README.md").read_text()
     found = {str(p.relative_to(ROOT / "docs")) for p in (ROOT / "docs").rglob("*") if p.is_file()}
-    found -= {"README.md", "report.png"}
+    found -= {"README.md", "report.png", *(f"pictures/{file.name}" for file in DOCS.glob("pictures/*.svg"))}
     assert {name for name in found if f"]({name})" not in index} == set()
 
 
@@ -52,6 +55,22 @@ def test_the_reference_has_every_field_of_the_spec() -> None:
     fields = section((DOCS / "reference/spec.md").read_text(), "Fields").partition("\n### ")[0]
     named = {name for cell in first_cells(fields) for name in re.findall(r"`(\w+)[`.]", cell)}
     assert sorted(named) == sorted(schema.SpecSection.model_fields)
+
+
+def test_the_table_of_consents_has_each_one_once() -> None:
+    cells = first_cells((DOCS / "reference/consents.md").read_text())
+    assert [cell.strip("`") for cell in cells] == sorted(HazardKind)
+
+
+def test_the_consents_that_need_no_token_are_named() -> None:
+    (sentence,) = re.findall(r"need no token: .*", (DOCS / "reference/consents.md").read_text())
+    assert re.findall(r"`(.+?)`", sentence) == sorted(STANDING)
+
+
+@pytest.mark.parametrize("product", ["redis", "valkey"])
+def test_the_tested_engines_are_those_of_the_tests(product: str) -> None:
+    (cell,) = re.findall(rf"\| {product.title()} \| ([\d., ]+\d)", (DOCS / "reference/tested.md").read_text())
+    assert set(cell.split(", ")) == {series for name, series in RELEASES if name == product}
 
 
 def test_every_exit_code_is_explained() -> None:
