@@ -18,6 +18,7 @@ from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
+import yaml
 from tests.docs.pages import ROOT, blocks, commands
 from tests.kit.ports import FOUR_DIGITS, block
 
@@ -28,6 +29,7 @@ SHOWN = "/home/you/shardwright"
 OWN_PROJECT = "tests/integration/pyinfra/test_own_project_lab.py runs it on real hosts"
 NOT_RUN = {
     "scripts/demo": "makes .venv and runs MAIN; MAIN is run here",
+    "shardwright deploy local": "runs MAIN",
     "scripts/test --quick": "a part of scripts/test",
     "scripts/test": "runs this very test",
     "pip install .": "tests/integration/pyinfra/test_own_project_lab.py installs the wheel",
@@ -125,7 +127,14 @@ def test_the_demo_says_what_the_readme_says() -> None:
 
 def test_the_readme_shows_a_part_of_that_run() -> None:
     (excerpt,) = blocks(README.read_text(), "text")
-    assert "\n".join(lasting(excerpt)) in "\n".join(lasting(FIRST_RUN.read_text()))
+    for part in excerpt.split("...\n"):
+        assert "\n".join(lasting(part)) in "\n".join(lasting(FIRST_RUN.read_text()))
+
+
+def test_the_readme_shows_a_part_of_the_spec_of_that_run() -> None:
+    (excerpt,) = blocks(README.read_text(), "yml")  # other tests deploy the only block that is marked yaml
+    spec = yaml.safe_load((ROOT / "inventories/local/cluster.yml").read_text())
+    assert yaml.safe_load(excerpt).items() <= spec.items()
 
 
 @pytest.mark.long
