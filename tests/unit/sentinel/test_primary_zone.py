@@ -48,3 +48,10 @@ def test_warnings(zones, codes):
 def test_each_zone_gets_its_verdict():
     *_, loss = domain_losses(on("aab"))
     assert loss.message.endswith("(losing a needs a promotion; losing b needs no action)")
+
+
+def test_a_server_that_was_upgraded_alone_stays_a_replica():
+    topology, state = in_zones("ffp", formed())
+    servers = {seat: replace(view, version="9.1.0" if seat == C else "8.1.0") for seat, view in state.servers.items()}
+    steps = plan(topology, replace(state, servers=servers)).steps
+    assert [step for step in steps if isinstance(step, Failover)] == []

@@ -1,8 +1,9 @@
-"""Refuses a new replica that can't read the snapshots of its primary. It would ask for one again and again. Pure."""
+"""Keeps replicas from getting a newer primary, whose snapshots they would ask for again and again. Pure."""
 
 from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Mapping
+from contextlib import suppress
 
 from shardwright.engines.snapshot_formats import readers_of_engine, reads_from
 from shardwright.engines.version import Version
@@ -35,3 +36,18 @@ def refuse_older_replicas(
                 f"{primary.product} {primary.version}; wanted {readers_of_engine(primary.product, wanted)}",
                 hint="write the primary's series into engine.version, and deploy: all servers need the same",
             )
+
+
+def newer_members(
+    members: Iterable[Seat], views: Mapping[Seat, ObservedProcess], outdated: Collection[Seat] = ()
+) -> set[Seat]:
+    """The members of a shard that run a newer series than another one. No failover for balance may choose them.
+
+    Those that are `outdated` do not count: they restart first, perhaps with another program.
+    """
+    series = {}
+    for seat in members:
+        if seat in views and seat not in outdated:
+            with suppress(SpecError):
+                series[seat] = Version.parse(views[seat].version).series
+    return {seat for seat in series if series[seat] > min(series.values())}

@@ -10,6 +10,7 @@ from collections.abc import Iterator, Sequence
 from shardwright.model.plan import Failover, Hazard, Phase, Restart, Until
 from shardwright.model.seat import Seat
 from shardwright.modes.replication.downtime import hazards_without_successor, write_pause_hazard
+from shardwright.modes.replication.older_replicas import newer_members
 from shardwright.modes.replication.resync import resync
 from shardwright.modes.replication.roll import RollingShard, may_have_damaged_aof, restart_limit, roll
 from shardwright.modes.replication.sync_memory import require_sync_memory
@@ -56,7 +57,9 @@ def rolling_restart(topology: Topology, state: State, primary: Seat) -> tuple[tu
         return tuple(phases), tuple(_unwatched_hazards(primary, state))
     asked = topology.asked_primary
     if asked is None and not leading.in_primary_zone and primary_zone(topology):
-        asked = next_primary(topology, state, leading, todo, among=in_primary_zone(topology.nodes))
+        newer = newer_members(topology.nodes, state.servers, todo)
+        if heirs := [seat for seat in in_primary_zone(topology.nodes) if seat not in newer]:
+            asked = next_primary(topology, state, leading, todo, among=heirs)
     if asked is not None and asked != leading:
         phases += switchover_phases(topology, state, leading, asked)
     return (*first, *phases), tuple(_write_pauses(topology, state, todo))

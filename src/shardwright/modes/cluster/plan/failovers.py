@@ -26,18 +26,19 @@ from shardwright.modes.cluster.even_primaries import even_failovers
 from shardwright.modes.cluster.plan.rolling_restart import RollingRestart
 from shardwright.modes.cluster.state import ClusterState
 from shardwright.modes.cluster.topology import Shard, Topology
+from shardwright.modes.replication.older_replicas import newer_members
 from shardwright.modes.replication.zones import in_primary_zone
 
 
 def failover_phases(topology: Topology, state: ClusterState, rolled: RollingRestart) -> tuple[Phase, ...]:
     """The failovers that the module describes; empty if none is needed or possible."""
     leading = rolled.leading
-    able = {
-        shard.name: [n for n in shard.members if n != leading[shard.name]]
-        if rolled.phases
-        else _ready_replicas(shard, state, leading[shard.name])
-        for shard in topology.shards
-    }
+    able, views = {}, state.views
+    for shard in topology.shards:
+        primary = leading[shard.name]
+        ready = shard.members if rolled.phases else _ready_replicas(shard, state, primary)
+        newer = newer_members(shard.members, views, state.outdated)
+        able[shard.name] = [seat for seat in ready if seat != primary and seat not in newer]
     steps, leading = [], dict(leading)
     for choose in (even_failovers,) if topology.even_primaries else (_failovers_into_zone, failovers_for_majority):
         for name, node in choose(topology, leading, able):

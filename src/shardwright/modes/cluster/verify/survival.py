@@ -22,6 +22,7 @@ from shardwright.modes.cluster.state import ClusterState
 from shardwright.modes.cluster.topology import Topology
 from shardwright.modes.cluster.two_zones import is_in_one_zone, with_mixed_zones
 from shardwright.modes.replication.failure_levels import LEVELS, Label, labelled_levels
+from shardwright.modes.replication.older_replicas import newer_members
 from shardwright.modes.replication.zones import TWO_SITES, ZoneLoss, losses_text, outside_findings, primary_zone
 from shardwright.server.limits import replicas_to_write
 
@@ -31,6 +32,8 @@ def survival(topology: Topology, state: ClusterState) -> Iterator[Finding]:
     leading = leading_nodes(topology, state)
     copies = electable_copies(topology, state)
     best = _best_leading(topology)
+    views = state.views
+    newer = {seat for shard in topology.shards for seat in newer_members(shard.members, views)} - {*leading.values()}
     yield from shared_domains(topology)
     yield from _shards_in_one_zone(topology)
     zone = primary_zone(topology)
@@ -47,6 +50,10 @@ def survival(topology: Topology, state: ClusterState) -> Iterator[Finding]:
             yield _refusing(level, stops)
         if lost or not stops:
             finding = _finding(topology, level, len(domains), lost, possible)
+            # All copies are there, but a deploy does not move the primaries to where they should be.
+            if lost and possible and newer and not fatal_domains(copies, best, label, domains):
+                hint = "upgrade the older servers, then deploy: until then, the newer ones stay replicas"
+                finding = replace(finding, severity=Severity.WARNING, hint=hint)
             if lost and level == "zone":
                 losses = _zone_losses(live_copies(topology, state), domains, lost, stops)
                 finding = replace(finding, message=finding.message + losses_text(losses))
