@@ -33,6 +33,7 @@ def locked(name: str) -> dict[str, str]:
 @pytest.mark.parametrize("name", NEEDED)
 def test_the_lock_satisfies_pyproject(name: str) -> None:
     asked = [Requirement(text) for text in (*NEEDED[name], *PROJECT["build-system"]["requires"])]
+    asked = [r for r in asked if r.marker is None or r.marker.evaluate({"sys_platform": "linux"})]
     found = {str(r): locked(name).get(canonicalize_name(r.name), "") for r in asked}
     assert {text for r in asked if (text := str(r)) and (not found[text] or found[text] not in r.specifier)} == set()
 

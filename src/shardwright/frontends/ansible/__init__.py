@@ -6,5 +6,7 @@ pyinfra; any difference is a bug.
 """
 
 from shardwright.frontends.garbage_collection import collect_rarely
+from shardwright.frontends.open_files import allow_more_files
 
 collect_rarely()
+allow_more_files()

@@ -15,6 +15,7 @@ import click
 from shardwright.app.verbs import VERBS
 from shardwright.frontends.cli.command_list import write_commands
 from shardwright.frontends.garbage_collection import collect_rarely
+from shardwright.frontends.open_files import allow_more_files
 from shardwright.model.run import Command
 from shardwright.report.closed_pipe import outlive_readers
 from shardwright.report.output import shown_crashes
@@ -91,6 +92,7 @@ class _Program(click.Group):
     def main(self, *args: Any, **kwargs: Any) -> Any:
         """Runs a command to its end, even if its output is closed."""
         collect_rarely()
+        allow_more_files()
         outlive_readers()
         with shown_crashes():
             return super().main(*args, **kwargs)

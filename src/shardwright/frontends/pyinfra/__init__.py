@@ -8,7 +8,9 @@ promise to keep.
 import sys
 
 from shardwright.frontends.garbage_collection import collect_rarely
+from shardwright.frontends.open_files import allow_more_files
 
 collect_rarely()
+allow_more_files()
 # pyinfra disables bytecode, to leave no deploy.pyc. In a checkout, every run would then compile shardwright again.
 sys.dont_write_bytecode = bool(sys.flags.dont_write_bytecode)
