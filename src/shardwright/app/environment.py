@@ -75,7 +75,7 @@ class Environment:
 
     A spec that was given as a mapping has its `text`, and a `path` in the working directory where no file is. `origin`
     is the inventory that gave the hosts; None if the spec lists them. For `allowed` and `makes_ca`, see
-    `certificate_files.certificates_of`.
+    `certificate_files.certificates_of`. `members` are the servers for clients, if `clients.members` has found them.
     """
 
     path: Path
@@ -88,6 +88,7 @@ class Environment:
     origin: Origin | None = None
     allowed: tuple[str, ...] = ()
     makes_ca: bool = True
+    members: tuple[Seat, ...] = ()
 
     @cached_property
     def mode(self) -> Mode:

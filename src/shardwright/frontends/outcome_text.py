@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import TextIO
 
 from shardwright.app.clients.connect import client_urls, proxy_endpoints
+from shardwright.app.clients.members import with_proved_members
 from shardwright.app.environment import Environment
 from shardwright.app.run import Outcome
 from shardwright.errors import ShardwrightError
@@ -28,7 +29,7 @@ def show_outcome(outcome: Outcome, environment: Environment, stream: TextIO, *, 
         write(stream, f"{note}\n")
     if (record := outcome.record) is not None:
         deployed = record.command is Command.DEPLOY and record.exit_code == 0
-        advice = (_how_to_connect(environment),) if deployed else ()
+        advice = (_how_to_connect(with_proved_members(environment, outcome.report)),) if deployed else ()
         terminal.report_table(outcome.report, record, terminal.console_on(stream), advice=advice, brief=deployed)
     stream.flush()
 

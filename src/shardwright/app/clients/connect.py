@@ -210,7 +210,11 @@ def client_endpoints(environment: Environment) -> tuple[ClientEndpoint, ...]:
     Raises:
         ObservationError: the platform does not know an address.
     """
-    return _on_each_port(environment.spec, {seat: _named(environment, seat) for seat in environment.mode.client_seats})
+    return _on_each_port(environment.spec, {seat: _named(environment, seat) for seat in _client_seats(environment)})
+
+
+def _client_seats(environment: Environment) -> tuple[Seat, ...]:
+    return environment.members or environment.mode.client_seats
 
 
 def _on_each_port(spec: ClusterSpec, places: Mapping[Seat, Endpoint]) -> tuple[ClientEndpoint, ...]:
@@ -265,7 +269,7 @@ def _declared_endpoints(environment: Environment) -> tuple[ClientEndpoint, ...]:
     spec, places = environment.spec, {}
     if spec.kubernetes is None:
         names = {host.name: host.hostname for host in spec.hosts if spec.allows_dns_certificates}
-        for seat in environment.mode.client_seats:
+        for seat in _client_seats(environment):
             at = environment.addresses.endpoint(seat)
             places[seat] = replace(at, host=names.get(seat.host) or at.host)
     else:

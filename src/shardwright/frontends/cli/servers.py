@@ -6,22 +6,26 @@ import json
 import shutil
 import sys
 from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
+from dataclasses import replace
 from pathlib import Path
 from typing import TYPE_CHECKING
 
 import click
 
+from shardwright.errors import SpecError
 from shardwright.frontends.cli.command_run import (
     environment_argument,
     exits_with_code,
     find_file,
+    given_inventory,
     inventory_flag,
     read_environment,
 )
 from shardwright.report.output import echo, echo_data, echo_json
 
 if TYPE_CHECKING:
+    from shardwright.app.environment import Environment
     from shardwright.app.session import Session
 
 
@@ -37,6 +41,21 @@ def _session(environment: str, *, passwords: bool = True) -> Iterator[Session]:
     with open_session(loaded, Request(Command.STATUS), FrontEnd(records=False)) as session:
         session.find_servers()
         yield session
+
+
+def _without_spares(environment: Environment) -> Environment:
+    """Asks the servers which of them are members, if that is open. Only this needs the passwords."""
+    from shardwright.app.clients.members import has_spares, with_observed_members
+    from shardwright.app.environment import read
+
+    if not has_spares(environment):
+        return environment
+    with suppress(SpecError):
+        with_passwords = read(environment.path, inventory=given_inventory())
+        if members := with_observed_members(with_passwords).members:
+            return replace(environment, members=members)
+    echo("some of these may be spares: to leave them out, connect needs the password and running servers", err=True)
+    return environment
 
 
 @click.command()
@@ -72,7 +91,7 @@ def connect(environment: str, name: str | None, reveal: bool, as_json: bool) -> 
 
     with _session(environment, passwords=reveal) as session:
         spec, user = session.environment.spec, client_of(session.environment, name)
-        connection = observed_connection(session.environment, user, reveal=reveal)
+        connection = observed_connection(_without_spares(session.environment), user, reveal=reveal)
     if as_json:
         echo_data(json.dumps(connection, indent=2))
         return

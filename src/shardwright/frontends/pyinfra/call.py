@@ -11,6 +11,7 @@ import sys
 from collections.abc import Generator, Iterator, Mapping, Sequence
 from contextlib import closing
 from dataclasses import dataclass, field, replace
+from functools import cached_property
 from typing import Any
 
 from gevent.lock import Semaphore
@@ -19,6 +20,7 @@ from pyinfra.api import FunctionCommand, Host, State, operation
 from pyinfra.api.operation import OperationMeta
 from pyinfra.context import ctx_host
 
+from shardwright.app.clients.members import with_observed_members
 from shardwright.app.environment import Environment
 from shardwright.app.front_end import FrontEnd
 from shardwright.app.request import Request
@@ -77,6 +79,11 @@ class Call:
     _detected: dict[Host, OperationMeta] = field(default_factory=dict)
     _previewed: bool = False
     _turn: Semaphore = field(default_factory=Semaphore)
+
+    @cached_property
+    def for_clients(self) -> Environment:
+        """The environment whose addresses a script gets. The servers are asked at most once, for all hosts."""
+        return with_observed_members(self.environment)
 
     @property
     def failed(self) -> bool:

@@ -68,12 +68,12 @@ class Result:
     @property
     def urls(self) -> tuple[str, ...]:
         """The URLs that clients start with, without a password: of all nodes, or of all Sentinels."""
-        return client_urls(self._call.environment)
+        return client_urls(self._call.for_clients)
 
     @property
     def addresses(self) -> tuple[tuple[str, int], ...]:
         """Host and port of each of `urls`."""
-        return client_addresses(self._call.environment)
+        return client_addresses(self._call.for_clients)
 
     @property
     def primary_name(self) -> str | None:
@@ -134,7 +134,7 @@ class Result:
     @property
     def _connection(self) -> Connection:
         environment = self._call.environment
-        return declared_connection(environment, usual_user(environment.spec), reveal=False)
+        return declared_connection(self._call.for_clients, usual_user(environment.spec), reveal=False)
 
     def connect(self, user: str | None = None, *, password: bool = False) -> Connection:
         """The fields of ``shardwright connect --json``. With `password`, they have the password in clear text."""
@@ -146,7 +146,7 @@ class Result:
             if self._call.line is None:
                 raise
             self._call.line.refuse(error)
-        return declared_connection(environment, login, reveal=password)
+        return declared_connection(self._call.for_clients, login, reveal=password)
 
     def did_change(self) -> bool:
         """Whether the run has succeeded and changed anything, on any host or in the cluster. For `_if`."""

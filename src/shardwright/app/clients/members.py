@@ -1,0 +1,55 @@
+"""Tells the members of a cluster from its spares, which serve no client.
+
+The spec says only how many spares there are. A deploy keeps the members that a cluster has, so the servers must be asked.
+"""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+from shardwright.app.environment import Environment
+from shardwright.app.front_end import FrontEnd
+from shardwright.app.open_session import open_session
+from shardwright.app.request import Request
+from shardwright.errors import ShardwrightError
+from shardwright.model.report import Report
+from shardwright.model.run import Command
+from shardwright.modes.cluster.control.observation.observe import read_fitted_state
+from shardwright.modes.cluster.mode import ClusterMode
+
+
+def has_spares(environment: Environment) -> bool:
+    """Whether the spec leaves open which servers are members."""
+    spec = environment.spec
+    if not spec.mode.sharded or spec.kubernetes is not None:
+        return False
+    return any(not seat.leaving for seat in environment.servers.spares)
+
+
+def with_observed_members(environment: Environment) -> Environment:
+    """The environment with the members that a deploy would keep. Unchanged without spares, or if no server answers."""
+    mode = environment.mode
+    if not isinstance(mode, ClusterMode) or not has_spares(environment):
+        return environment
+    try:
+        with (
+            open_session(environment, Request(Command.STATUS), FrontEnd(records=False)) as session,
+            session.rotation() as rotation,
+        ):
+            # Before the deploy of a new password, the servers accept only the previous one.
+            logins = rotation.survey(mode.topology.living)
+            if not logins.standings:
+                return environment
+            fitted, _ = read_fitted_state(mode.topology, rotation.transport_with_working_logins(logins))
+    except ShardwrightError:
+        return environment  # as before the first deploy, which follows the spec
+    return replace(environment, members=fitted.nodes)
+
+
+def with_proved_members(environment: Environment, report: Report | None) -> Environment:
+    """The environment with the members that a run has just found."""
+    if report is None or not has_spares(environment):
+        return environment
+    names = {row.node for shard in report.shards for row in (shard.primary, *shard.replicas) if row is not None}
+    seats = (*environment.servers.nodes, *environment.servers.spares)
+    return replace(environment, members=tuple(seat for seat in seats if seat.name in names))
