@@ -111,3 +111,16 @@ def test_a_default_user_that_could_not_replay_transactions_gets_a_warning(defaul
     text = SINGLE + f"security: {{password: {{env: C}}}}\nusers: {{default: {{{default}}}, {others}}}"
     codes = [warning.code for warning in loads(text, passwords=False)[1]]
     assert ("default-limits-replay" in codes) is warned
+
+
+@pytest.mark.parametrize(
+    ("text", "codes"),
+    [
+        ("shards: 1", []),
+        ("bus_offset: 10", ["not-standalone"]),
+        ("security: {password: {env: A}}\nusers: {old: {role: none, password: {env: GONE}}}", ["user-off-password"]),
+    ],
+)
+def test_a_field_without_effect_is_not_refused(text, codes):
+    _, warnings = loads(SINGLE + text, env={"A": "long-enough-for-a-password"})
+    assert [warning.code for warning in warnings] == codes

@@ -17,6 +17,7 @@ SECTIONS = {
     "drift": ("reports", "Find drift"),
     "drill": ("crash", "Failure drills"),
     "fact": ("pyinfra", "Read members and roles in your deploy"),
+    "each-host": ("pyinfra", "A server on each host"),
     "firewall": ("network", "Firewall"),
     "helm-backups": ("helm", "Back up and restore"),
     "image": ("helm", "Build the image"),

@@ -43,6 +43,16 @@ def check(draft: Draft) -> None:
     _settings(draft)
 
 
+def settle_one_shard(draft: Draft, code: str, reason: str) -> None:
+    """For the modes without hash slots. Refuses more shards: the user would count on memory that is not there."""
+    wanted = f"none with mode: {draft.mode}"
+    if draft.given("shards") and draft.number("shards") != 1:
+        draft.refuse(code, ("shards",), "shards", wanted, reason, key=True)
+    if draft.given("bus_offset"):
+        draft.warn(code, ("bus_offset",), "bus_offset, which is ignored", wanted, "only nodes of a cluster have a bus")
+    draft.sections["shards"] = 1
+
+
 def ports_of(draft: Draft, host: HostSection) -> tuple[int, ...]:
     """The client ports of a host; empty if the first port is invalid."""
     first = draft.number("port")

@@ -6,7 +6,7 @@ Rejects fields that have no meaning with Sentinels.
 from __future__ import annotations
 
 from shardwright.spec.checks.draft import Draft
-from shardwright.spec.checks.hosts import all_local, ports_of
+from shardwright.spec.checks.hosts import all_local, ports_of, settle_one_shard
 from shardwright.spec.checks.security import is_given
 from shardwright.spec.model import SentinelSpec, ServiceManager
 from shardwright.spec.schema.document import HostSection, KubernetesSection, SentinelSection
@@ -16,11 +16,6 @@ PORT_DISTANCE = 20_000
 """Distance from a server's port to the port of the Sentinel next to it: usually 6379 and 26379."""
 REPLICAS = 2
 """Default number of replicas, so that each of three Sentinels runs next to a server."""
-MEANINGLESS = {
-    "shards": "there is one primary; replicas says how many copies it has",
-    "bus_offset": "only nodes of a cluster have a bus",
-}
-"""Top-level fields that have no meaning with Sentinels, and why."""
 
 
 def settle(draft: Draft) -> None:
@@ -29,7 +24,7 @@ def settle(draft: Draft) -> None:
     Must run before all checks.
     """
     if draft.with_sentinels:
-        draft.sections["shards"] = 1
+        settle_one_shard(draft, "not-with-sentinels", "there is one primary; replicas says how many copies it has")
         if not draft.given("replicas"):
             draft.sections["replicas"] = REPLICAS
         if not draft.given("service_manager") and all_local(draft):
@@ -52,9 +47,6 @@ def check(draft: Draft) -> None:
                     "instances-out-of-range", ("hosts", index, "instances"), "0", "from 1 to 256 servers", hint
                 )
         return
-    for name, reason in MEANINGLESS.items():
-        if draft.given(name):
-            draft.refuse("not-with-sentinels", (name,), name, "none with mode: sentinel", reason, key=True)
     _settings(draft)
     section = draft.get("sentinel", SentinelSection)
     if section is not None:

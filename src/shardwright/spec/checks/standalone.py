@@ -6,16 +6,11 @@ It accepts only what `mode: sentinel` accepts, too, so that the server can get r
 from __future__ import annotations
 
 from shardwright.spec.checks.draft import Draft
-from shardwright.spec.checks.hosts import all_local, ports_of
+from shardwright.spec.checks.hosts import all_local, ports_of, settle_one_shard
 from shardwright.spec.model import ServiceManager
 from shardwright.spec.schema.document import KubernetesSection
 
 WANTED = "none with mode: standalone"
-MEANINGLESS = {
-    "shards": "one server has all keys",
-    "bus_offset": "only nodes of a cluster have a bus",
-}
-"""Top-level fields that have no meaning for a single server, and why."""
 GROW = "for replicas and failover, write  mode: sentinel"
 
 
@@ -25,7 +20,8 @@ def settle(draft: Draft) -> None:
         return
     if replicas := draft.number("replicas") if draft.given("replicas") else 0:
         draft.refuse("not-standalone", ("replicas",), f"replicas: {replicas}", WANTED, GROW)
-    draft.sections |= {"shards": 1, "replicas": 0}
+    settle_one_shard(draft, "not-standalone", "one server has all keys")
+    draft.sections["replicas"] = 0
     if not draft.given("service_manager") and all_local(draft):
         draft.sections["service_manager"] = ServiceManager.DIRECT
 
@@ -34,9 +30,6 @@ def check(draft: Draft) -> None:
     """Adds every problem with a single server to `draft`."""
     if not draft.standalone:
         return
-    for name, reason in MEANINGLESS.items():
-        if draft.given(name):
-            draft.refuse("not-standalone", (name,), name, WANTED, reason, key=True)
     _hosts(draft)
     _pod(draft)
 
@@ -50,7 +43,8 @@ def _hosts(draft: Draft) -> None:
             continue
         servers += len(ports_of(draft, host))
         if servers > 1:
-            draft.refuse("too-many-instances", ("hosts", index), f"{servers} servers", "one server", GROW)
+            hint = f"{GROW};  for independent servers, each needs its own spec:  shardwright explain each-host"
+            draft.refuse("too-many-instances", ("hosts", index), f"{servers} servers", "one server", hint)
 
 
 def _pod(draft: Draft) -> None:

@@ -66,7 +66,8 @@ def _user(draft: Draft, name: str, section: UserSection, env: Mapping[str, str] 
         draft.refuse("user-default-password", ("users", name, given[0]), "a password", wanted, hint)
     elif role is Role.NONE and given:
         hint = "a user with role none can't log in: remove the line"
-        draft.refuse("user-off-password", ("users", name, given[0]), "a password", "none", hint)
+        draft.warn("user-off-password", ("users", name, given[0]), "a password, which is ignored", "none", hint)
+        section = UserSection(role=section.role)
     elif role is not Role.NONE and name != DEFAULT and "password" not in given and not _needs_only_hashes(section):
         hint = f"add  password: {{env: {re.sub('[^A-Z0-9]', '_', name.upper())}_PASSWORD}}"
         draft.refuse("user-password-missing", ("users", name), "no password", "a password", hint)
