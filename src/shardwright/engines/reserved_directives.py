@@ -89,8 +89,8 @@ WRITTEN: Mapping[str, str] = MappingProxyType(
 IGNORED: Mapping[str, str] = MappingProxyType(
     {
         "daemonize": "the service manager runs the server in the background, and would lose one that forks",
-        "supervised": "shardwright sets it to fit the service manager of each host",
-        "pidfile": "each server has its own in paths.run, where shardwright looks for it",
+        "supervised": "it is set to fit the service manager of each host",
+        "pidfile": "each server has its own in paths.run, where deploys look for it",
         "cluster-config-file": "each server has its own nodes.conf in its data directory",
         "cluster-announce-human-nodename": "all servers would have the same name in each other's logs",
     }
@@ -148,7 +148,7 @@ HARMS: Mapping[str, str] = MappingProxyType(
     {name: harm for harm, names in _NAMES_BY_HARM.items() for name in names.split()}
 )
 """What each reserved directive would do under `settings`. A test requires an entry here or in `IGNORED`."""
-_UNKNOWN_HARM = "shardwright does not know it, and it may change how servers reach each other"
+_UNKNOWN_HARM = "it is unknown, and may change how servers reach each other"
 
 
 def owner(name: str) -> str | None:

@@ -17,10 +17,12 @@ from shardwright.model.auth_state import DEFAULT, MEMBER_PREFIX, STAND_IN
 from shardwright.model.secret import Secret
 from shardwright.model.wire import Command
 from shardwright.server.accounts import User, hash_of, hashes_of, retired_hashes
-from shardwright.server.commands import acl_set_user
+from shardwright.server.commands import FLUSH_ALL, acl_set_user
 from shardwright.spec.model import Security, UserSpec
 
 _ANEW = ("resetkeys", "resetchannels", "-@all", "clearselectors")
+FLUSH_DESPITE_DENIAL = (acl_set_user(DEFAULT, "+flushall"), FLUSH_ALL, acl_set_user(DEFAULT, "-flushall"))
+"""If the last command is lost, `verify` reports the right, and a deploy takes it away."""
 Users = Mapping[str, User]
 """The users of one server, by name."""
 UserLines = Mapping[str, Sequence[str]]

@@ -93,3 +93,21 @@ def test_a_pod_without_room_for_a_fork_gets_a_warning(made: SentinelPods) -> Non
         assert ("[fork-lacks-memory]" in said, "of 200.0 MiB are free in its container" in said) == (warned, warned), (
             said
         )
+
+
+@pytest.mark.long
+def test_a_pod_without_a_password_has_flushall_disabled(made: SentinelPods) -> None:
+    pods = made.pods
+    no_password = ("password: {env: SHARDWRIGHT_PASSWORD}", "open: true")
+
+    def flush() -> str:
+        return pods.kubectl("exec", "cache-server-0", "--", "valkey-cli", "FLUSHALL")
+
+    pods.write((MODE[0], 'mode: standalone\nsettings: {rename-command: FLUSHALL ""}'), no_password)
+    assert "limit the users" not in made.deploy()  # the server has read the rule from its file
+    assert "NOPERM" in flush()
+    before = pods.uids()
+    pods.write(STANDALONE, no_password)
+    made.deploy()
+    assert flush().strip() == "OK"
+    assert pods.uids() == before

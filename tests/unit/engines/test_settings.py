@@ -64,7 +64,7 @@ def test_right_settings_have_no_problem(engine: Engine, name: str, value: str) -
         ("masterauth", "x", "setting-owned", "security.password"),
         ("appendonly", "yes", "setting-owned", "persistence.aof"),
         ("tls-cert-file", "/x", "setting-owned", "set tls.cert"),
-        ("tls-of-tomorrow", "yes", "setting-owned", "does not know it"),
+        ("tls-of-tomorrow", "yes", "setting-owned", "it is unknown"),
         ("dbfilename", "x.rdb", "setting-owned", "usual file names"),
         ("cluster-announce-port", "1", "setting-owned", "the ports that they listen on"),
         ("include", "/x/*.conf", "setting-owned", "silently"),

@@ -6,10 +6,11 @@ from shardwright.model.auth_state import DEFAULT
 from shardwright.model.seat import Seat
 from shardwright.model.wire import Command, Silence
 from shardwright.ports import Transport
-from shardwright.server.commands import FLUSH_ALL, acl_set_user
+from shardwright.server.commands import FLUSH_ALL
+from shardwright.server.users import FLUSH_DESPITE_DENIAL
 
 TIMEOUT = 5.0
-_QUESTIONS: tuple[Command, ...] = (("ACL", "WHOAMI"), ("ACL", "DRYRUN", DEFAULT, "FLUSHALL"))
+_QUESTIONS: tuple[Command, ...] = (("ACL", "WHOAMI"), ("ACL", "DRYRUN", DEFAULT, *FLUSH_ALL))
 
 
 def flush_commands(transport: Transport, seat: Seat) -> tuple[Command, ...]:
@@ -23,5 +24,5 @@ def flush_commands(transport: Transport, seat: Seat) -> tuple[Command, ...]:
     user, verdict = answer
     is_denied = isinstance(verdict, bytes) and verdict != b"OK"
     if user == DEFAULT.encode() and is_denied:
-        return acl_set_user(DEFAULT, "+flushall"), FLUSH_ALL, acl_set_user(DEFAULT, "-flushall")
+        return FLUSH_DESPITE_DENIAL
     return (FLUSH_ALL,)
