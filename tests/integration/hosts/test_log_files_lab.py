@@ -60,7 +60,7 @@ def test_a_deploy_says_who_holds_the_lock_of_dpkg(lab: Lab, site: OneHost) -> No
     ["/var/log/redis/redis-server.log", "/var/log/redis/cache.log", "/var/log/cache.log", "/run/new/deep/cache.log"],
 )
 def test_a_running_server_moves_to_a_file_that_is_rotated(site: OneHost, log: str) -> None:
-    wants(site, f"logfile: {log}, syslog-enabled: yes, syslog-ident: my cache")
+    wants(site, f"logfile: {log}, syslog-enabled: yes, syslog-ident: my-cache")
     site.does(DEPLOY)
     assert logs_a_save(site, log)
     site.host.exec("logrotate -f /etc/logrotate.conf")
@@ -71,7 +71,7 @@ def test_a_running_server_moves_to_a_file_that_is_rotated(site: OneHost, log: st
 
 
 def test_logs_has_each_line_once(site: OneHost) -> None:
-    assert "Ready to accept" in site.host.exec("journalctl -t 'my cache'").stdout
+    assert "Ready to accept" in site.host.exec("journalctl -t my-cache").stdout
     lines = site.does("logs .").out
     assert lines.count("Ready to accept") == 2, "the first start in the journal, and the last in its file"
     assert lines.rindex("systemd: Stopped") < lines.rindex("Ready to accept")
