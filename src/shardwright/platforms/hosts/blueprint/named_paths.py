@@ -37,7 +37,7 @@ def script_files(site: HostValues) -> tuple[File, ...]:
         calls.append(f'[ "$1" != {named.port} ] || {call}')
     if not calls:
         return ()
-    title = f"# Written by shardwright for cluster {site.spec.name}: change cluster.yml, then deploy."
+    title = f"# Written by shardwright, for cluster {site.spec.name}: change cluster.yml, then deploy."
     scripts = files("shardwright.platforms.hosts") / "scripts"
     library = [(scripts / name).read_text(encoding="utf-8") for name in ("other_users.sh", "named_paths.sh")]
     root = "root" if site.user else ""

@@ -62,7 +62,7 @@ def kernel_warnings(blueprint: Blueprint, state: HostState) -> Iterator[tuple[st
     for setting, (value, file) in _overrides(blueprint, state).items():
         if setting.name == "vm.swappiness" and value == "0":  # it swaps even less
             continue
-        text = f"{file} sets {setting.name} to {value}, and shardwright leaves that to you; "
+        text = f"{file} sets {setting.name} to {value}, and a deploy leaves that to you; "
         text += f"without {setting.value}, {_RISKS[setting.name]}"
         now = dict(state.kernel).get(setting.path)
         if now is not None and now.value != value:
