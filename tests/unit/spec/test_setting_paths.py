@@ -44,6 +44,13 @@ def test_a_harmful_path_is_refused(path: str, code: str) -> None:
     assert [problem.code for problem in error.value.problems] == [code]
 
 
+def test_a_directory_of_root_can_have_a_log_but_no_socket() -> None:
+    path = "/var/lib/shardwright/redis-{port}"
+    load(path)
+    with pytest.raises(SpecError, match="only root may write in /var/lib/shardwright"):
+        loads(SPEC.replace("logfile", "unixsocket") % json.dumps(path), passwords=False, env={})
+
+
 def test_the_hint_for_a_shared_file_gives_each_server_its_own() -> None:
     with pytest.raises(SpecError) as error:
         load("/var/log/redis.log")

@@ -43,6 +43,7 @@ def _check_path(draft: Draft, name: str, value: str) -> None:
     example = f"write a path such as {_EXAMPLES[name.lower()]}"
     paths = paths_of(draft)
     own_directories = [root / str(draft.sections.get("name")) for root in (paths.data, paths.config)]
+    is_socket = name.lower() == "unixsocket"
     crowded_hosts = [host.name for _, host in draft.hosts if len(ports_of(draft, host)) > 1]
     if not _PLAIN.fullmatch(value.replace(PORT, "0")):
         draft.refuse("path-malformed", at, value, f"letters, digits, {PORT} and . _ / @ + ~ - only", example)
@@ -56,6 +57,10 @@ def _check_path(draft: Draft, name: str, value: str) -> None:
     elif any(map(path.is_relative_to, own_directories)):
         wanted = "a path outside the servers' data and configuration, which it could overwrite"
         draft.refuse("path-nested", at, value, wanted, example)
+    elif is_socket and draft.sections.get("user") and path.parent in (paths.data, paths.config, paths.prefix):
+        # Root creates a log file there, but a server must create its socket itself.
+        wanted = f"a directory that is not one of paths: only root may write in {path.parent}"
+        draft.refuse("path-nested", at, value, wanted, f"name another directory under paths, or {example}")
     elif crowded_hosts and PORT not in value:
         found = f"{value} for all servers of {crowded_hosts[0]}"
         hint = f'write "{path.with_stem(f"{path.stem}-{PORT}")}": {PORT} stands for the port of each server'
