@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Collection
 from dataclasses import dataclass, replace
 
+from shardwright.model.process import seat_name
 from shardwright.model.seat import Seat
 from shardwright.model.start_state import StartState
 from shardwright.modes.run_context import RunContext
@@ -24,6 +25,7 @@ from shardwright.modes.settings.restart_needs import (
 NEW_CERTIFICATE = ("it reads its new certificate at the start",)
 NEW_TLS = ("it reads its new TLS settings at the start",)
 OPENS = ("it opens to clients without a password at the start",)
+POD_OPENS = "its Sentinel opens to clients without a password at the start"
 
 
 @dataclass
@@ -77,7 +79,14 @@ def restart_needs(topology: Topology, state: State, context: RunContext) -> tupl
         state = observe(topology, context.transport)
     writes_files = context.certificates is not None and context.certificates.writes_files
     old = _old_certificates(state, context) if writes_files else ()
-    closed_runs = [state.sentinels[seat].run_id for seat in _opening(state, context)]
+    opening = _opening(state, context)
+    closed_runs = [state.sentinels[seat].run_id for seat in opening]
+    # In a pod, a Sentinel has no start of its own: it restarts with its server.
+    pods = {seat_name(seat) for seat in opening if seat not in starts}
+    starts = {
+        seat: replace(start, reason=start.reason or POD_OPENS) if seat.name in pods else start
+        for seat, start in starts.items()
+    }
     return topology, state, RestartNeeds(starts, told, old_certificates=old, closed_runs=closed_runs)
 
 
