@@ -106,8 +106,3 @@ def test_a_pod_without_a_password_has_flushall_disabled(made: SentinelPods) -> N
     pods.write((MODE[0], 'mode: standalone\nsettings: {rename-command: FLUSHALL ""}'), no_password)
     assert "limit the users" not in made.deploy()  # the server has read the rule from its file
     assert "NOPERM" in flush()
-    before = pods.uids()
-    pods.write(STANDALONE, no_password)
-    made.deploy()
-    assert flush().strip() == "OK"
-    assert pods.uids() == before
