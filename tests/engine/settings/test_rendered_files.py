@@ -5,9 +5,12 @@ A series that no package source offers runs if `SHARDWRIGHT_TEST_SERVERS` names 
 
 from __future__ import annotations
 
+import grp
 import json
+import os
 import re
 import subprocess
+import tempfile
 from contextlib import contextmanager
 from dataclasses import replace
 from pathlib import Path
@@ -152,5 +155,10 @@ def test_a_server_starts_with_all_settings_that_a_deploy_accepts(host):
         # Hidden ones differ between the patches of a series.
         if directive.default is not None and not (directive.alias or directive.hidden or owner(directive.name)):
             settings[directive.name] = directive.default
-    with host.running(host.blueprint("cluster", bus_offset=10, settings=settings)) as tried:
-        assert tried >= settings.keys()
+    if "unixsocketgroup" in settings:
+        settings["unixsocketgroup"] = grp.getgrgid(os.getgid()).gr_name
+    with tempfile.TemporaryDirectory(dir="/tmp") as short_path:
+        # A mode and a group need a socket. The default of `bind` would open the server to other machines.
+        settings |= {"unixsocket": f"{short_path}/{{port}}.sock", "bind": "127.0.0.2"}
+        with host.running(host.blueprint("cluster", bus_offset=10, settings=settings)) as tried:
+            assert tried >= settings.keys()
