@@ -120,6 +120,25 @@ def test_a_cluster_of_debians_packages_is_taken_over_under_a_writer_and_given_ba
 
 
 @pytest.mark.long
+def test_an_old_primary_that_restarts_in_a_half_done_takeover_keeps_its_replica(lab: Lab, tmp_path: Path) -> None:
+    olds = form_cluster(lab.fresh(3), 'rename-command SYNC ""')
+    made = Adopted(tmp_path, olds[0])
+    assert "shardwright-replica" in made.text
+    primaries = [old for old in olds if old.client.role()[0] == "master"]
+    run = made.start("cluster", "--data", "allow=take-over")
+    try:
+        wait_for(lambda: run.poll() is not None or any(map(has_moved, olds)), limit=LIMIT)
+        assert run.poll() is None, run.communicate()
+    finally:
+        made.end_runs()
+    for old in primaries:
+        old.host.exec(["systemctl", "restart", old.unit])
+    wait_for(lambda: all(map(is_linked, olds)), "all replicas have logged in again", LIMIT)
+    assert (done := made.shardwright("deploy", ".", "--allow", "take-over", timeout=600)).proved, done
+    assert_taken_over(olds)
+
+
+@pytest.mark.long
 def test_ansible_takes_over_a_cluster_with_snapshots_and_all_of_it_goes_back(lab: Lab, tmp_path: Path) -> None:
     olds = form_cluster(lab.fresh(3))
     first, ids = olds[0], node_ids(olds)

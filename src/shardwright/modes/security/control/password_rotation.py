@@ -18,7 +18,7 @@ from dataclasses import dataclass, field, replace
 from functools import partial
 
 from shardwright.errors import ApplyError, ObservationError
-from shardwright.model.auth_state import AuthState
+from shardwright.model.auth_state import REPLICA, AuthState
 from shardwright.model.endpoint import Endpoint
 from shardwright.model.login import Login
 from shardwright.model.option_words import ENVIRONMENT
@@ -30,6 +30,7 @@ from shardwright.model.wire import Silence
 from shardwright.modes.applied_phases import PhaseRecord
 from shardwright.modes.phase_frame import PhaseFrame
 from shardwright.modes.replication.control.blocked_servers import refuse_blocked
+from shardwright.modes.security.control.save_users import save_users
 from shardwright.modes.security.password_phases import (
     admit_phase,
     can_use_later,
@@ -219,9 +220,18 @@ class Rotation:
             found = self._carry_out(partial(_again, phase), found, progress)
         found = self._carry_out(lambda s: admit_phase(s, valid(self.security)), found, progress)
         if self._use(found.standings) and not (before_files and can_use_later(found.standings)):
+            self._save_added_user(found, progress)
             self.before_use()
             found = self._carry_out(self._use, found, progress)
         return found.open
+
+    def _save_added_user(self, found: Survey, progress: Progress) -> None:
+        login = self.security.replication
+        if login is None or login.user != REPLICA:
+            return
+        self.require_lock()
+        adopted = [seat for seat, server in found.standings.items() if server.user != REPLICA]
+        save_users(adopted, REPLICA, self.main, progress, writes_files=self.writes_files)
 
     def retire(
         self, seats: Iterable[Seat], progress: Progress = no_progress, *, read: Collection[str] | None = None

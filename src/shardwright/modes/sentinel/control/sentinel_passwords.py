@@ -14,19 +14,18 @@ from shardwright.errors import ApplyError
 from shardwright.model.auth_state import DEFAULT, OPERATOR, STAND_IN, AuthState, Credential
 from shardwright.model.hazard_kind import HazardKind
 from shardwright.model.plan import Hazard, Phase, Until, steps_of
-from shardwright.model.progress import PhaseProgress
 from shardwright.model.seat import Seat
 from shardwright.model.security_steps import AdmitPassword, LimitUsers, RetirePassword, SetUsers, UsePassword
 from shardwright.model.sentinel_steps import TellPassword
 from shardwright.model.wire import Reply, ReplyError, Silence, refusal_of
 from shardwright.modes.run_context import RunContext
 from shardwright.modes.security.control.password_rotation import Rotation, Survey, refused
+from shardwright.modes.security.control.save_users import save_users
 from shardwright.modes.security.password_phases import can_use_later
 from shardwright.modes.sentinel.commands import PASSWORDS_ASKED, SAVE_SENTINEL, password_commands
 from shardwright.modes.sentinel.control.open_sentinels import still_closed
 from shardwright.modes.sentinel.sentinel_users import sentinel_login, sentinel_standing
 from shardwright.modes.sentinel.topology import Topology
-from shardwright.server.commands import REWRITE_CONFIGURATION, SAVE_USERS
 from shardwright.server.logins import is_previous_login, listed_users, valid
 from shardwright.server.replies import parse_settings
 from shardwright.spec.model import Security
@@ -183,17 +182,8 @@ def _save_added_user(topology: Topology, context: RunContext) -> None:
     if login is None or login.user not in (OPERATOR, STAND_IN):
         return
     context.require_lock()
-    unsaved = dict.fromkeys(topology.all_servers, "")
-    for command in (SAVE_USERS, REWRITE_CONFIGURATION):
-        answers = context.transport.ask(dict.fromkeys(unsaved, (command,)), timeout=LIMIT)
-        unsaved = {seat: refusal for seat, answer in answers.items() if (refusal := refusal_of(answer))}
     writes_files = context.rotation is not None and context.rotation.writes_files
-    for seat, refusal in unsaved.items():
-        if writes_files and isinstance(answers[seat], Silence):
-            continue  # it starts with the file of this deploy
-        PhaseProgress(context.progress, "save the users").tell(
-            f"{seat} would lose {login.user} at a restart: {refusal}"
-        )
+    save_users(topology.all_servers, login.user, context.transport, context.progress, writes_files=writes_files)
 
 
 def retire(topology: Topology, context: RunContext, rotation: Rotation) -> None:
