@@ -106,3 +106,23 @@ def test_a_pod_without_a_password_has_flushall_disabled(made: SentinelPods) -> N
     pods.write((MODE[0], 'mode: standalone\nsettings: {rename-command: FLUSHALL ""}'), no_password)
     assert "limit the users" not in made.deploy()  # the server has read the rule from its file
     assert "NOPERM" in flush()
+
+
+@pytest.mark.long
+def test_a_lower_maxmemory_after_a_removal_needs_its_consent(made: SentinelPods) -> None:
+    def write(limit: str) -> None:
+        pods.write((MODE[0], f"mode: standalone\nsettings: {{maxmemory: {limit}, maxmemory-policy: allkeys-lru}}"))
+
+    pods = made.pods
+    write("100mb")
+    made.deploy()
+    made.at("cache").mset({f"key:{number}": "x" * 100_000 for number in range(200)})
+    code, output = pods.run("remove", "--allow", "stops-servers")
+    assert code == 0, output
+    write("8mb")
+    assert "evicts-keys" in pods.run("deploy")[1]
+    write("100mb")
+    made.deploy(*CONSENT)
+    assert made.at("cache").dbsize() == 200
+    assert made.at("cache").config_get("maxmemory-policy") == {"maxmemory-policy": "allkeys-lru"}
+    assert "evicts-from" not in pods.kubectl("get", "persistentvolumeclaims", "--output=json")

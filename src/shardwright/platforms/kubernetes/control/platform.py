@@ -80,6 +80,11 @@ from shardwright.platforms.kubernetes.control.rollout.stopped_sets import refuse
 from shardwright.platforms.kubernetes.control.rollout.supervisor import PodSupervisor
 from shardwright.platforms.kubernetes.control.rollout.try_modules import end_trial, try_modules
 from shardwright.platforms.kubernetes.control.storage.disk_pods import end_disk_pods
+from shardwright.platforms.kubernetes.control.storage.eviction_note import (
+    drop_eviction_notes,
+    file_before_removal,
+    note_eviction_limit,
+)
 from shardwright.platforms.kubernetes.control.storage.restores import is_closed, refuse_half_restored
 from shardwright.platforms.kubernetes.control.storage.unreached_data import data_not_reached, pods_with_data
 from shardwright.platforms.kubernetes.control.storage.volumes import (
@@ -368,6 +373,7 @@ class KubernetesPlatform:
         end_disk_pods(self.api, self.clock, self.spec.name)
         if not with_data:  # without their StatefulSet, Argo CD spares only claims that are protected
             protect_objects(self.api, self.spec.name, "PersistentVolumeClaim")
+            note_eviction_limit(self.api, self.spec)
         for kind, name in self._objects(with_data=with_data):
             if self.api.delete(kind, name):
                 self._written.append(f"delete {kind} {name}")
@@ -568,6 +574,7 @@ class KubernetesPlatform:
             wanted = public_configuration(self.spec, self.processes)
             self._check_configuration(files, wanted, pods.values(), refusals)
             self._remember_lines(files.get("server.conf", ""), wanted)
+            self._deployed = self._deployed or file_before_removal(claims, wanted)
             rollout = self._plan_rollout(pods, claims, refusals)
             if self._newer_guard and self._newer_guard.outdated:
                 command = way_back(self.spec.name, self.api.namespace)
@@ -674,6 +681,7 @@ class KubernetesPlatform:
             changes, self._unwritten = self._unwritten, ()
         self._written += label_unused(self.api, rollout.claims, self._pod_names, add=False)
         self.apply(changes)
+        drop_eviction_notes(self.api, rollout.claims)
         self._written += self._policies.delete_surplus(self.api)
         try:
             self._await_pods(rollout)
