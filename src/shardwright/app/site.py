@@ -69,6 +69,9 @@ class Site(Protocol):
         None if there is nothing to plan before that: it changes nothing, or has to start servers that have run before.
         """
 
+    def awaiting_engine(self) -> Collection[Seat]:
+        """The running servers whose program `prepare` replaces on their host."""
+
     def new_processes(self) -> Collection[str]:
         """The names of the seats on which `prepare` starts a process for the first time."""
 

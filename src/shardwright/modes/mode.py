@@ -179,6 +179,9 @@ class Mode(Protocol):
         Empty if a member is down: its repair must not wait for a guess. Raises the errors of `preview_plan`.
         """
 
+    def upgrade_hazards(self, context: RunContext, restarted: Collection[Seat]) -> tuple[Hazard, ...]:
+        """The hazards of restarting these servers, as far as they are certain while a member is down. Changes nothing."""
+
     def check_saved_plan(self, context: RunContext, saved: SavedPlan) -> None:
         """Reject a saved plan that no longer matches the running servers. Changes nothing.
 

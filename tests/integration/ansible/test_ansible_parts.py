@@ -9,6 +9,7 @@ from collections.abc import Iterator
 
 import pytest
 import redis
+from tests.faults.engines import rebuilt_bundle
 from tests.kit.projects.ansible_runs import AnsibleResult, Played
 from tests.kit.projects.environments import CANARY, NEXT, client, logs_in
 from tests.kit.projects.local_cluster import Local, claimed
@@ -95,3 +96,17 @@ def test_a_killed_server_a_new_password_a_restart_and_other_persistence_in_one_p
     with clients(local, NEXT) as cluster:
         assert cluster.mget_nonatomic([*KEYS]) == [*KEYS.values()]
     assert (again := play(local, spec)).changed_nothing, again
+
+
+def test_no_engine_is_installed_before_the_consents_for_its_restarts(tmp_path) -> None:
+    with claimed(tmp_path) as local:
+        (local.directory / "parts.yml").write_text(PLAY)
+        spec = local.spec("settings: {min-replicas-to-write: 1}")
+        assert (done := play(local, spec)).proved, done
+        (link,) = local.base.glob("**/current")
+        installed = link.readlink()
+        upgraded = spec.replace("engine: bundled", f"engine: {{product: bundled, bundle: {rebuilt_bundle()}}}")
+        assert "pauses-writes" in play(local, upgraded).out
+        assert link.readlink() == installed
+        assert "restart-needed" in play(local, upgraded, "-e", "shardwright_restart=false").out
+        assert link.readlink() != installed

@@ -64,6 +64,9 @@ class FakeSite:
     def expected_supervisor(self) -> FakeSite | None:
         return self if len(self.rewriting()) == len(self.wanted) else None
 
+    def awaiting_engine(self) -> Collection[Seat]:
+        return [seat for seat in self.rewriting() if self.hosts.programs[seat.host] != self._program]
+
     def new_processes(self) -> Collection[str]:
         return [seat.name for seat in self.wanted if seat not in self.hosts.started_with]
 

@@ -26,7 +26,7 @@ class DeployInParts(Deploy):
 
     @property
     def knows_options(self) -> bool:
-        """False: each part has its own consents, and only the last one is told whether servers may restart."""
+        """False: each part has its own consents."""
         return False
 
     def prepare_site(self, before_start: Callable[[], object]) -> None:

@@ -2,13 +2,14 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
 from dataclasses import replace
 
 from shardwright.app.session import Session
 from shardwright.errors import ServersSilent, ShardwrightError
 from shardwright.model.consent import missing_consent
 from shardwright.model.hazard_kind import HazardKind
+from shardwright.model.option_words import ENVIRONMENT
 from shardwright.model.refusals import collected
 from shardwright.model.seat import Seat
 from shardwright.modes.mode import PlanPreview
@@ -101,3 +102,17 @@ def check_plan(session: Session, supervisor: Supervisor | None, *, knows_options
     refusal = missing_consent(hazards, (*session.request.allow, *_OF_INCIDENTS), "the plan")
     if refusal is not None and knows_options:
         raise refusal
+
+
+def check_upgrade(session: Session, restarted: Collection[Seat]) -> None:
+    """Ask for the consents of these restarts, although a stopped member prevents a plan."""
+    with session.context() as context:
+        if not context.restarts:
+            return
+        transport, rotation = context.transport, context.rotation
+        if rotation is not None and rotation.security.closed:
+            transport = rotation.transport_with_working_logins(rotation.survey(restarted))
+        hazards = session.mode.upgrade_hazards(replace(context, transport=transport), restarted)
+    if refusal := missing_consent(hazards, session.request.allow, "the plan"):
+        line = session.environment.worded(f"shardwright start {ENVIRONMENT}")
+        raise refusal.amended(context={"to start the stopped members with the installed engine": line})

@@ -39,7 +39,14 @@ from shardwright.parallel import run_parallel
 from shardwright.platforms.hosts.blueprint.paths import HostPaths
 from shardwright.platforms.hosts.changes.actions import InstallPackages
 from shardwright.platforms.hosts.changes.pending_files import switches_servers, user_changes
-from shardwright.platforms.hosts.changes.plan import Change, Interim, Stage, awaits_program, with_coming_program
+from shardwright.platforms.hosts.changes.plan import (
+    Change,
+    Interim,
+    Stage,
+    awaits_program,
+    binary_changed,
+    with_coming_program,
+)
 from shardwright.platforms.hosts.changes.removal import (
     unused_certificates,
 )
@@ -392,6 +399,19 @@ class HostSite(RunHosts):
             return None
         later = tuple(ObservedHost(spec, wanted, with_coming_program(wanted, state)) for spec, wanted, state in hosts)
         return HostsSupervisor(self._shell, lambda: later)
+
+    def awaiting_engine(self) -> list[Seat]:
+        """See `Site.awaiting_engine`."""
+        seats = []
+        for host in self._reached().included:
+            blueprint, state = host.blueprint_and_state
+            later = with_coming_program(blueprint, state)
+            if later.server == state.server:
+                continue
+            for server in blueprint.servers:
+                if is_running(server, state, blueprint.manager) and binary_changed(server, blueprint, later):
+                    seats.append(server.seat)
+        return seats
 
     def new_processes(self) -> set[str]:
         """See `Site.new_processes`."""

@@ -228,6 +228,10 @@ class PodSite:
                 return None
         return platform.supervisor_after(rollout, [seat.name for seat in new])
 
+    def awaiting_engine(self) -> tuple[()]:
+        """None: a pod keeps its image, also after a crash of its server."""
+        return ()
+
     def new_processes(self) -> set[str]:
         """See `Site.new_processes`."""
         names = set()

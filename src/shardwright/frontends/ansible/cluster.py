@@ -25,7 +25,7 @@ from shardwright.frontends.ansible.runs import front_end_of, result_of, run_requ
 from shardwright.model.run import Command
 
 
-def admit(cluster: PlayCluster, *, hosts: HostResults, allow: Sequence[str] = ()) -> Result:
+def admit(cluster: PlayCluster, *, hosts: HostResults, allow: Sequence[str] = (), restart: bool = True) -> Result:
     """Does all that a deploy does before it writes a file. In check mode, only inspects the hosts.
 
     The arguments are those of `form`.
@@ -36,7 +36,7 @@ def admit(cluster: PlayCluster, *, hosts: HostResults, allow: Sequence[str] = ()
     if not host_results.inspected_hosts(hosts):
         return {"changed": False, "steps": []}
     check = cluster.play.check
-    with _session(cluster, hosts, Request(Command.DEPLOY, check, allow=tuple(allow))) as session:
+    with _session(cluster, hosts, Request(Command.DEPLOY, check, allow=tuple(allow), restart=restart)) as session:
         session.records = False  # `form` records the steps
         stage = session.site.inspect if check else DeployInParts(session).install
         run_stages(session, (lambda _: stage(),))

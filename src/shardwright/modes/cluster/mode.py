@@ -105,6 +105,18 @@ class ClusterMode:
 
         return growth_hazards(self._reached(context), context, new)
 
+    def upgrade_hazards(self, context: RunContext, restarted: Collection[Seat]) -> tuple[Hazard, ...]:
+        """See `Mode.upgrade_hazards`."""
+        from shardwright.modes.cluster.control.observation.observe import read_state
+        from shardwright.modes.replication.control.copy_buffers import by_shard
+        from shardwright.modes.replication.control.upgrade_hazards import upgrade_hazards
+
+        topology = self._reached(context)
+        state = read_state(topology, context.transport)
+        members = {seat: view for seat, view in state.views.items() if view.peers and not seat.leaving}
+        shards = by_shard(members, state.data_of)
+        return tuple(upgrade_hazards(restarted, shards, self.spec.replicas, topology.settings, context))
+
     def check_saved_plan(self, context: RunContext, saved: SavedPlan) -> None:
         """See `Mode.fit`."""
         from shardwright.modes.cluster.control.run import preview_plan

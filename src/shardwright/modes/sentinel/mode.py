@@ -119,6 +119,14 @@ class SentinelMode:
 
         return growth_hazards(self._reached(context), context, new)
 
+    def upgrade_hazards(self, context: RunContext, restarted: Collection[Seat]) -> tuple[Hazard, ...]:
+        """See `Mode.upgrade_hazards`."""
+        from shardwright.modes.replication.control.upgrade_hazards import upgrade_hazards
+
+        topology = self._reached(context)
+        servers = observe(topology, context.transport).servers
+        return tuple(upgrade_hazards(restarted, [servers], len(topology.nodes) - 1, topology.settings, context))
+
     def check_saved_plan(self, context: RunContext, saved: SavedPlan) -> None:
         """See `Mode.check_saved_plan`."""
         seen = self.preview_plan(replace(context, supervisor=None))

@@ -11,8 +11,9 @@ class ActionModule(Acting):
 
     OPTIONS = {
         "allow": {"type": "list", "elements": "str", "default": []},
+        "restart": {"type": "bool", "default": True},
         "results": {"type": "list", "elements": "str", "default": []},
     }
 
     def act(self, found, given):
-        return cluster.admit(found, hosts=self.of_hosts(given), allow=given["allow"])
+        return cluster.admit(found, hosts=self.of_hosts(given), allow=given["allow"], restart=given["restart"])

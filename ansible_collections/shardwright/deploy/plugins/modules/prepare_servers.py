@@ -17,6 +17,12 @@ description:
   - The play ends if changed settings would delete keys, refuse writes or disconnect clients, unless O(allow) names that
     hazard.
 options:
+  restart:
+    description:
+      - Whether M(shardwright.deploy.form_cluster) will restart servers.
+      - If so, a new engine is installed only if O(allow) names the hazards of these restarts.
+    type: bool
+    default: true
   results:
     description: Names of the variables with the results of M(shardwright.deploy.inspect_host) on each host.
     type: list

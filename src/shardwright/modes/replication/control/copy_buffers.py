@@ -46,10 +46,16 @@ def with_buffer_hazards(
     restarted = {step.node for step in plan.steps if isinstance(step, Restart)}
     if not restarted:
         return plan
+    hazards = buffer_hazards(restarted, by_shard(views, data_of), settings, context)
+    return replace(plan, hazards=(*plan.hazards, *hazards))
+
+
+def by_shard(views: Mapping[Seat, ObservedServer], data_of: Callable[[Seat], Hashable]) -> list[Shard]:
+    """Group the servers for which `data_of` is equal."""
     shards: dict[Hashable, dict[Seat, ObservedServer]] = {}
     for seat, view in views.items():
         shards.setdefault(data_of(seat), {})[seat] = view
-    return replace(plan, hazards=(*plan.hazards, *buffer_hazards(restarted, [*shards.values()], settings, context)))
+    return [*shards.values()]
 
 
 def buffer_hazards(

@@ -3,6 +3,7 @@
   shardwright.deploy.prepare_servers:
     spec: "{{ host_spec }}"
     allow: "{{ host_allow }}"
+    restart: "{{ shardwright_restart | default(cluster_restart) | default(true) }}"
     results: [host_looked]
   run_once: true
   register: host_admitted
