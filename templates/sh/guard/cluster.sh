@@ -53,17 +53,33 @@ lacks_voters() { # it asks only if a replica that may have replaced this primary
 
 count_primaries() { # prints the numbers of `is_cut_off`
     awk "$place_of"'$3 ~ /^master/ && $9 ~ /^[0-9]/ && $2 !~ /^:/ { print place_of($2) }' "$nodes" | while read -r peer; do
-        { talk "${peer%:*}" "${peer##*:}" PING; echo "$? $(fact rejects_certificate)"; } &
+        try_primary "${peer%:*}" "${peer##*:}" &
     done | awk '{ seen[$0]++ } END { print NR + 1, seen["2 yes"] + 0, seen["2 no"] + 0, seen["1 no"] + 0 }'
+}
+
+try_primary() { # ADDRESS PORT: prints the status of `talk`, and whether that server shuts this host out
+    talk "$1" "$2" PING
+    status=$?
+    if [ "$status" = 1 ] && has_left_tls "$1" "$2"; then echo '2 yes'; else echo "$status $(fact rejects_certificate)"; fi
+}
+
+has_left_tls() { # ADDRESS CLOSED-PORT: whether that server still has its port without TLS. Nothing is sent there.
+    [ "$tls_offset" != 0 ] && may_have_old_bus || return 1
+    # shellcheck disable=SC2016  # expanded by bash
+    timeout "$patience" bash -c 'exec 3<>"/dev/tcp/$0/$1"' "$1" $(($2 - tls_offset)) 2>/dev/null
 }
 
 judge_outsider() { add_standing older "$1" ''; } # ADDRESS:PORT of a node that has left this shard, or was never in it
 
 follow_successor() {
     tell "another node owns the slots: this server starts as a replica"
-    [ -z "$empty" ] || follow "$heir"
+    if [ -n "$empty" ] || may_have_old_bus; then follow "$heir"; fi
     stop_importing
 }
+
+# The bus switches to TLS, or back, while a host has both a certificate and a port without TLS. If this host has missed that, no
+# peer could tell the server that it was replaced, and it would take writes.
+may_have_old_bus() { [ "$platform" = hosts ] && [ -e "$config_root/server.pem" ] && [ "$(setting port)" != 0 ]; }
 
 # If a majority of primaries is alive, they vote (FORCE: the old primary is not needed). Otherwise the replica takes the slots
 # without a vote (TAKEOVER). Redis holds no election in a shard without slots.
@@ -87,7 +103,7 @@ take_over() { # FORCE|TAKEOVER
     while [ $((tries -= 1)) -gt 0 ]; do
         if ask_server "${best%:*}" "${best##*:}" && [ "$role" = master ] && { [ "$own" = yes ] || [ -z "$slot" ]; }; then
             heir=$(printf '%s\n' "$said" | awk '$3 ~ /myself/ { print $1 }')
-            if [ -z "$slot" ] || [ -n "$empty" ]; then follow "$heir"; fi
+            if [ -z "$slot" ] || [ -n "$empty" ] || may_have_old_bus; then follow "$heir"; fi
             stop_importing
             tell "$best has taken over: this server starts as its replica"
             return 0

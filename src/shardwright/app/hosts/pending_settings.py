@@ -18,6 +18,7 @@ from shardwright.platforms.hosts.changes.plan import Change
 from shardwright.platforms.hosts.control.cluster_bus import follow_bus
 from shardwright.platforms.hosts.control.host_access import HostInspection
 from shardwright.platforms.hosts.control.host_shell import HostShell
+from shardwright.platforms.hosts.state.marks import former_name
 from shardwright.server.pending_settings import BUS_ENCRYPTION, BusSwitch
 
 TITLE = "Save settings"
@@ -55,15 +56,30 @@ class PendingSettings:
         return any(runs_with_old_bus(*host.seen) for host in self.hosts.included if host.seen is not None)
 
     def bus_refusal(self, left_out: Sequence[str]) -> PlanError | None:
-        """The error for a switch of the bus in which a host would not take part."""
-        absent = ", ".join(left_out)
-        if not absent or not self.switches_bus():
+        """The error for a switch of the bus in which a host would not take part, or would get another name."""
+        if not self.switches_bus():
             return None
+        absent = ", ".join(left_out)
+        if not absent:
+            return self._rename_refusal()
         text = (
             f"turning TLS on or off needs all hosts, but this run lacks {absent}: a server that keeps its old file is "
             "cut off from the others, and loses the writes that it takes"
         )
         return PlanError("option-refused", text, hint="leave out --limit and --exclude")
+
+    def _rename_refusal(self) -> PlanError | None:
+        """A renamed host needs its new guard at once, but that one asks its peers in the new way."""
+        for blueprint, state in (host.seen for host in self.hosts.included if host.seen is not None):
+            for server in blueprint.servers:
+                if name := former_name(blueprint, server, state):
+                    text = (
+                        f"this deploy would turn TLS on or off, and rename {name} to {blueprint.host}: if it ended in "
+                        "between, a primary that crashes there could not ask its replicas for newer data"
+                    )
+                    hint = f"deploy with the name {name} first, and then with {blueprint.host}"
+                    return PlanError("option-refused", text, hint=hint)
+        return None
 
     def follow_bus(self, shell: HostShell, switch: BusSwitch) -> None:
         """See `Site.follow_bus`."""

@@ -9,15 +9,15 @@ from collections.abc import Collection, Iterable, Sequence
 from dataclasses import replace
 
 from shardwright.engines import VersionRange, engine_of
-from shardwright.platforms.hosts.blueprint.model import Blueprint, File
-from shardwright.platforms.hosts.changes.actions import RenameMark, ReplaceUsers
+from shardwright.platforms.hosts.blueprint.model import Blueprint, File, Instance
+from shardwright.platforms.hosts.changes.actions import ReplaceUsers
 from shardwright.platforms.hosts.changes.plan import Change, Interim, Stage, file_changes
 from shardwright.platforms.hosts.changes.plan import changes as all_changes
 from shardwright.platforms.hosts.state.model import HostState
 from shardwright.platforms.hosts.state.running_instances import is_running
 from shardwright.platforms.hosts.takeover.old_servers import awaiting_takeover
 from shardwright.server.config_lines import values_of
-from shardwright.server.pending_settings import BUS_ENCRYPTION, FileChange, assumed_file, has_switch
+from shardwright.server.pending_settings import BUS_ENCRYPTION, FileChange, assumed_file, eviction_limit, has_switch
 from shardwright.server.restore_access import PREFIX
 from shardwright.server.users import UserLines
 
@@ -65,11 +65,10 @@ def switches_servers(blueprint: Blueprint, state: HostState) -> bool:
 def awaiting_bus(changes: Sequence[Change], blueprint: Blueprint, state: HostState) -> list[Change]:
     """Those of the changes that must wait until the running servers turn the encryption of their bus on or off.
 
-    These are the existing files of all servers, and the guard, which asks their peers in the same way. The guard can't
-    wait if this run renames the host: the old one would start no server.
+    These are the existing files of all servers, and the guard, which asks their peers in the same way.
     """
     paths = {file.path for file in blueprint.files if _switches_bus(_edit_of(file, blueprint, state))}
-    if paths and not any(isinstance(change.action, RenameMark) for change in changes):
+    if paths:
         paths.add(blueprint.guard)
     return [change for change in changes if isinstance(change.action, File) and change.action.path in paths]
 
@@ -97,6 +96,19 @@ def _edit_of(file: File, blueprint: Blueprint, state: HostState) -> FileChange |
     engine = engine_of(blueprint.engine.product)
     version = state.installed_version(engine.product) or VersionRange.parse(blueprint.engine.versions)
     before = state.config_of(server.name)
-    if not before and (limit := dict(state.eviction_limits).get(server.name)) is not None:
+    if not before and (limit := _former_limit(server, blueprint, state)) is not None:
         before = assumed_file(file.content, limit)
     return FileChange(before, file.content, engine, version, is_running(server, state, blueprint.manager))
+
+
+def _former_limit(server: Instance, blueprint: Blueprint, state: HostState) -> int | None:
+    """The `eviction_limit` of a server whose file is gone; None if it has no data that could be evicted."""
+    # A removal deletes the guard's note of this server, too. With that note, an earlier removal's limit may be outdated.
+    if server.endpoint.port not in state.adopted:
+        return dict(state.eviction_limits).get(server.name)
+    if not state.data_of(server.name).held:
+        return None
+    for neighbour in blueprint.servers:
+        if text := state.config_of(neighbour.name):
+            return eviction_limit(text)
+    return 0  # any limit may be a lower one
