@@ -16,6 +16,7 @@ from tests.kit.fake_runs.judge import Case, Crash, Trial, cases_of, effects_of
 from shardwright.app.deploy.stages import Deploy
 from shardwright.modes.cluster.control import converge
 from shardwright.modes.cluster.control.migration import key_by_key
+from shardwright.modes.cluster.plan import release
 from shardwright.server.pending_settings import FileChange
 
 SEED = int(os.environ.get("SHARDWRIGHT_SIM_SEED", "0"))
@@ -32,10 +33,9 @@ def unexcused(case: Case) -> dict[str, str]:
     """The flaws of a case, without those of the windows in docs/recover/crash.md."""
     trial = Trial(case)
     flaws = trial.play()
-    if trial.has_held_primary:
-        flaws.pop("a replica is not linked after the crash", None)
     if case.way is Way.INTERRUPT or case.crash not in (Crash.LASTING, Crash.REBOOT):
         return flaws
+    # The fake has no guard that turns them on again. So this is the window of `apply`.
     if trial.has_elections_off and trial.edit.bare:
         flaws.pop("clients are not served while a primary is down", None)
     if trial.open_slots:
@@ -115,6 +115,8 @@ def test_it_notices_a_new_replica_that_takes_over_and_still_counts_as_empty(monk
     edit = "lost disk of a replica"
     case = Case(edit, last_effect(edit, "CLUSTER REPLICATE"), Way.KILL, Crash.LASTING)
     assert unexcused(case) == {}
+    monkeypatch.setattr(release, "_may_feed_later", lambda *_: False)
+    assert unexcused(case).keys() == {"a replica is not linked after the crash"}
     monkeypatch.setattr("shardwright.modes.cluster.survivors.leads_with_copy", lambda **_: False)
     assert "has started without its data" in unexcused(case)["the next run fails"]
 

@@ -72,6 +72,10 @@ PREFERRED_REPLICA = TemporarySetting("replica-priority", "1", "failover", Undo.A
 NO_LAST_SAVE = TemporarySetting(ON_EXIT, "nosave", "restart", Undo.ANY_RUN, "default", beside=("appendonly", "yes"))
 FAST_GOSSIP = TemporarySetting("cluster-ping-interval", "1", "promotion", Undo.ANY_RUN, "0", sharded=True)
 CLOSING_LINKS = TemporarySetting("cluster-link-sendbuf-limit", "1", "change of TLS", Undo.ANY_RUN, "0", sharded=True)
+COPY_ON_REQUEST = TemporarySetting(
+    "repl-diskless-sync-max-replicas", "1", "first sync", Undo.ANY_RUN, "0", sharded=True
+)
+"""Lets a held server feed replicas in spite of its endless delay."""
 STOPPING = TemporarySetting("acllog-max-len", "137", "stop", Undo.ANY_RUN, "128")
 """Only a mark, which ends with the process. It also says that a pause of writes is that of a stop, and safe to end."""
 STOP_FENCE = (
@@ -110,7 +114,7 @@ only in memory, so they end together.
 
 TABLE = (
     *(WRITES_WAIT, RARE_PINGS, PREFERRED_REPLICA, NO_LAST_SAVE, FAST_GOSSIP, CLOSING_LINKS, *STOP_FENCE, STOPPING),
-    *(NODE_TIMEOUT, NO_ELECTIONS, COPY_AT_ONCE, REPLICA_MIGRATION, DOWN_AFTER),
+    *(NODE_TIMEOUT, NO_ELECTIONS, COPY_AT_ONCE, COPY_ON_REQUEST, REPLICA_MIGRATION, DOWN_AFTER),
     *(LAST_SAVE, FENCE, FENCE_LAG, *WHILE_RESTORING),
 )
 """In the order of undoing: a row comes before the one that it is `beside`."""

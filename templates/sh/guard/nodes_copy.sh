@@ -11,10 +11,11 @@ watch_nodes() { # DATA TOKEN
 }
 
 tend_nodes() { # DATA TOKEN
-    copied_version='' rounds=0
+    copied_version='' rounds=0 changed_in=0
     while nap 1 && [ -e "/proc/$$/cwd" ]; do
         version=$(stat -c '%i %s %y' "$1/nodes.conf")
-        [ "$version" = "$copied_version" ] || ! copy_nodes "$1" "$2" || copied_version=$version
+        [ "$version" = "$copied_version" ] || ! copy_nodes "$1" "$2" || copied_version=$version changed_in=$rounds
+        if [ "${hold_kind-}" = stranger ] && end_forming $((rounds - changed_in)); then hold_kind=free; fi
         [ $(((rounds += 1) % 5)) != 0 ] || touch -c "$1/.shardwright-nodes" # see `watcher_is_gone`
     done
 }

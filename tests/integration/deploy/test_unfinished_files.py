@@ -5,10 +5,13 @@ from __future__ import annotations
 import os
 import signal
 import subprocess
+import tempfile
 from contextlib import contextmanager, suppress
+from pathlib import Path
 
 import pytest
 import redis
+from tests.faults.engines import rebuilt_bundle
 from tests.kit.ports import block
 from tests.kit.projects.edits import DEPLOY, KEYS, Edited, reasons
 from tests.kit.projects.environments import SHARDWRIGHT
@@ -18,6 +21,7 @@ from tests.kit.waiting import wait_for
 from shardwright.app.deploy.stages import Deploy
 from shardwright.app.hosts.site import HostSite
 from shardwright.errors import ApplyError
+from shardwright.modes.cluster.control.phases.carry_out import PhaseRunner
 from shardwright.modes.security.control.tls_change import TlsChange
 from shardwright.platforms.hosts.control.supervisor import HostsSupervisor
 
@@ -92,11 +96,11 @@ def deploy_until(edited, fields, owner, method, *, after=False, line=DEPLOY, whe
     """A deploy that ends at the first call of this method whose arguments fit `when`."""
     original = getattr(owner, method)
 
-    def end(*arguments):
+    def end(*arguments, **options):
         if not when(*arguments):
-            return original(*arguments)
+            return original(*arguments, **options)
         if after:
-            original(*arguments)
+            original(*arguments, **options)
         raise ApplyError("step-refused", "the test ends the run here")
 
     edited.write(fields)
@@ -347,3 +351,154 @@ def test_a_backup_undoes_what_a_killed_run_has_left_but_not_the_mark_of_a_stop(e
         assert server.config_get(*left) == left
         edited.does("shardwright backup . --to backups")
         assert server.config_get(*left) == left | {"repl-ping-replica-period": "1"}
+
+
+@pytest.mark.long
+def test_a_lower_maxmemory_needs_its_consent_although_the_file_was_deleted(edited):
+    edited.begin(document(ALONE, CACHE))
+    keys = fill(edited.first_port)
+    service(edited, "stop", edited.first_port)
+    files(edited)[0].unlink()
+    edited.write(document(ALONE, CACHE, SMALLER))
+    assert "evicts-keys" in reasons(edited.types(DEPLOY)[1])
+    edited.deploy(document(ALONE, CACHE))
+    assert key_count(edited.first_port) == keys
+    assert files_with(edited, "maxmemory-policy allkeys-lru") == 1
+
+
+def replication(port):
+    with client(port) as server:
+        return server.info("replication")
+
+
+def linked_pair(edited):
+    """The ports of a primary and its replica."""
+    replica = next(port for _, port in edited.addresses() if replication(port)["role"] == "slave")
+    wait_for(lambda: replication(replica)["master_link_status"] == "up", "the replica has its copy", 120)
+    return replication(replica)["master_port"], replica
+
+
+def crash(port):
+    with client(port) as server:
+        os.kill(server.info("server")["process_id"], signal.SIGKILL)
+
+
+def deploy_until_phase(edited, fields, name, **options):
+    deploy_until(edited, fields, PhaseRunner, "carry_out", when=lambda _, phase, _state: phase.name == name, **options)
+    edited.fields = fields
+
+
+@pytest.fixture
+def on_disk():
+    """On tmpfs, no process of the guard stays beside a server."""
+    with block(20) as ports, tempfile.TemporaryDirectory(dir="/var/tmp") as directory:
+        deployment = Edited(Path(directory), ports[0])
+        yield deployment
+        deployment.end()
+
+
+@pytest.mark.long
+def test_a_first_deploy_ends_with_elections_off_and_a_dead_primary_is_replaced(on_disk):
+    deploy_until_phase(on_disk, HERE, "join", after=True)
+    primary, replica = linked_pair(on_disk)
+    crash(primary)
+    wait_for(lambda: replication(replica)["role"] == "master", "the replica is elected", 120)
+    with client(replica) as server:
+        assert server.config_get("cluster-node-timeout") == {"cluster-node-timeout": "15000"}
+    on_disk.deploy(HERE)
+
+
+@pytest.mark.long
+def test_a_cluster_without_keys_keeps_its_elections_while_servers_join(edited):
+    edited.deploy(THREE_SHARDS)
+    deploy_until_phase(edited, HERE, "replicate", after=True)
+    for server in edited.servers():
+        assert server.config_get("cluster-replica-no-failover") == {"cluster-replica-no-failover": "no"}
+    edited.deploy(HERE)
+
+
+@pytest.mark.long
+def test_a_cluster_whose_guards_may_not_change_settings_forms_with_elections(edited):
+    fields = document(HERE, {"users": {"copier": {"role": "replication", "password": env("B")}}})
+    deploy_until_phase(edited, fields, "join", after=True)
+    for server in edited.servers():
+        assert server.config_get("cluster-replica-no-failover") == {"cluster-replica-no-failover": "no"}
+    edited.deploy(fields)
+
+
+def test_a_new_replica_that_takes_over_before_its_release_gives_a_full_copy(edited):
+    edited.begin(THREE_SHARDS)
+    deploy_until_phase(edited, HERE, "release new replicas")
+    primary, replica = linked_pair(edited)
+    crash(primary)
+    with client(replica) as server:
+        server.execute_command("CLUSTER FAILOVER", "TAKEOVER")
+    service(edited, "restart", primary)
+    wait_for(lambda: replication(primary).get("master_link_status") == "up", "the old primary has a copy", 120)
+    edited.deploy(HERE)
+    assert edited.keys() == KEYS
+    for server in edited.servers():
+        assert server.config_get("repl-diskless-sync-max-replicas") == {"repl-diskless-sync-max-replicas": "0"}
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("turns_on", [True, False], ids=["on", "off"])
+def test_a_replaced_primary_that_has_missed_the_switch_of_the_bus_takes_no_write(edited, monkeypatch, turns_on):
+    both_ports = document(HERE, {"tls": BOTH_PORTS["tls"]})
+    before, after = (HERE, both_ports) if turns_on else (both_ports, HERE)
+    edited.begin(before)
+    primary, replica = linked_pair(edited)
+    primary -= 0 if turns_on else BOTH_PORTS["tls"]["port_offset"]
+    paths = [next(edited.directory.glob(f"base/**/{name}")) for name in (f"{primary}.conf", "shardwright-guard")]
+    old_files = {path: path.read_text() for path in paths}
+    nodes = next(edited.directory.glob(f"base/**/{primary}/nodes.conf"))
+    old_files[nodes] = nodes.read_text()
+    monkeypatch.setattr(HostSite, "follow_bus", lambda *_: None)  # a power cut ends that process
+    deploy_until(edited, after, HostSite, "save_settings", after=True)
+    crash(primary)
+    for path, text in old_files.items():
+        path.write_text(text)
+    with client(replica) as server:
+        server.execute_command("CLUSTER FAILOVER", "TAKEOVER")
+    if turns_on:
+        service(edited, "restart", primary)
+        wait_for(lambda: replication(primary)["role"] == "slave", "the old primary knows its role", 60)
+    else:
+        (script,) = edited.directory.glob("base/**/shardwright-service")
+        assert "shard-silent" in edited.on_hosts(f"! SHARDWRIGHT_ASK_SECONDS=5 sh {script} restart {primary} 2>&1")
+        assert not answers(primary)
+    edited.deploy(after)
+    assert edited.keys() == KEYS
+
+
+@pytest.mark.long
+def test_a_host_is_not_renamed_during_a_switch_of_the_bus(edited):
+    edited.begin(THREE_SHARDS)
+    renamed = document(BOTH_PORTS, {"hosts.0.name": "there"})
+    assert "deploy with the name here first, and then with there" in edited.attempt(renamed)
+    edited.deploy(BOTH_PORTS)
+    edited.deploy(renamed)
+    assert edited.keys() == KEYS
+
+
+@pytest.mark.long
+@pytest.mark.parametrize(
+    ("base", "hazard"),
+    [
+        (THREE_SHARDS, "restarts-without-replica"),
+        (document(WITH_SENTINELS, {"settings.min-replicas-to-write": 2}), "pauses-writes"),
+    ],
+    ids=["cluster", "sentinel"],
+)
+def test_no_engine_is_installed_before_the_consents_although_a_member_is_stopped(edited, base, hazard):
+    edited.begin(base)
+    service(edited, "stop", edited.first_port + 2)
+    edited.runs = False
+    upgraded = document(base, {"engine.bundle": str(rebuilt_bundle())})
+    refusal = edited.attempt(upgraded)
+    assert hazard in reasons(refusal)
+    assert "shardwright start ." in refusal
+    edited.does("shardwright start .")
+    service(edited, "stop", edited.first_port + 2)
+    edited.deploy(upgraded, f"{DEPLOY} --allow {hazard}")
+    assert edited.keys() == KEYS

@@ -212,6 +212,8 @@ def _await_delay(feed: Feed) -> None:
     """Begin a full copy after the primary's delay. An endless one may be changed meanwhile."""
     primary = feed.primary
     delay = primary.settings["repl-diskless-sync-delay"]
+    if primary.settings["repl-diskless-sync-max-replicas"] == "1":
+        delay = "0"
     if delay != ENDLESS:
         primary.clock.after(int(delay) + primary.cluster.delay(), lambda: _transfer(feed))
     elif feed.alive:

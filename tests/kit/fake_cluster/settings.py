@@ -32,6 +32,7 @@ _COMMON = {
     "min-replicas-to-write": "0",
     "min-replicas-max-lag": "10",
     "repl-diskless-sync-delay": "5",
+    "repl-diskless-sync-max-replicas": "0",
     "repl-timeout": "60",
     "repl-ping-replica-period": "10",
     "repl-backlog-size": "1048576",

@@ -14,7 +14,6 @@ from random import Random
 
 from redis.crc import key_slot
 from tests.kit.fake_cluster.admin import digest
-from tests.kit.fake_cluster.replication import ENDLESS
 from tests.kit.fake_cluster.server import FakeServer
 from tests.kit.fake_cluster.transport import Killed
 from tests.kit.fake_runs.clients import Clients
@@ -88,7 +87,6 @@ class Trial:
         flaws: each broken rule, with what was seen.
         open_slots: the slots that the first run has left open.
         has_elections_off: whether it has left a server that can't be elected.
-        has_held_primary: whether a new replica has taken over before a run has released it.
     """
 
     def __init__(self, case: Case) -> None:
@@ -99,7 +97,7 @@ class Trial:
         self.effects = Effects(case.last, case.way, self.clients.work)
         self.flaws: dict[str, str] = {}
         self.open_slots: set[int] = set()
-        self.has_elections_off = self.has_held_primary = self._has_crashed = False
+        self.has_elections_off = self._has_crashed = False
         if not self.edit.bare:
             # Shards are added later, so that the same slots move in both directions.
             assert self._run({**self.edit.before, "shards": 3}, DEPLOY, Effects()) == ""
@@ -177,8 +175,6 @@ class Trial:
         self._require_service("after the crash", SERVED_LIMIT - down - WATCH)
         self.clock.run_until(self.clock.now() + WATCH, lambda: not self._unlinked())
         self._note("a replica is not linked after the crash", self._unlinked())
-        primaries = [server for server in self.cluster.servers if server.owned]
-        self.has_held_primary = any(server.settings["repl-diskless-sync-delay"] == ENDLESS for server in primaries)
 
     def _unlinked(self) -> list[str]:
         """The replicas of primaries with slots that get no writes. No engine can copy a newer one."""

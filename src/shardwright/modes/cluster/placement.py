@@ -10,6 +10,7 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from types import MappingProxyType
 
+from shardwright.engines.acl_roles import Role
 from shardwright.errors import Problem, SpecError
 from shardwright.model.seat import Seat
 from shardwright.model.slots import SLOT_COUNT
@@ -19,6 +20,7 @@ from shardwright.modes.cluster.shard_members import choose_members
 from shardwright.modes.cluster.topology import Shard, Topology
 from shardwright.modes.replication.vanished_hosts import inventory_addresses
 from shardwright.modes.settings.server_configuration import persistence_settings
+from shardwright.server.accounts import User
 from shardwright.server.sized_defaults import sized_by_host, sized_defaults
 from shardwright.spec.model import ClusterSpec, Product
 
@@ -89,7 +91,13 @@ def place(spec: ClusterSpec, seats: Sequence[Seat]) -> Topology:
         bundled=spec.runs_bundled_engine,
         defaults=sized_defaults(spec),
         by_host=sized_by_host(spec),
+        forms_quickly=_guard_may_configure(spec),
     )
+
+
+def _guard_may_configure(spec: ClusterSpec) -> bool:
+    user = spec.security.member_user(Role.REPLICATION)
+    return "+@all" in user.rules and User(user.name, user.enabled, open=False, rules=" ".join(user.rules)).administers
 
 
 def _settings(spec: ClusterSpec) -> tuple[Settings, Settings]:

@@ -50,6 +50,8 @@ class Topology:
         moves_replicas: let replicas change their shards in this run, so that each shard is in two zones.
         left_out: seats whose configuration files this run does not write. They keep their settings.
         down: seats that this run goes on without. Nobody asks them, and a fitted topology has them nowhere else.
+        forms_quickly: whether elections may be off while a new cluster forms. If the run ends then, the guard turns them
+            on, so the login of replicas needs that right.
         modules: the modules of every server.
         defaults: see `sized_defaults`.
         by_host: see `Servers`.
@@ -78,6 +80,7 @@ class Topology:
     moves_replicas: bool = False
     down: frozenset[Seat] = frozenset()
     by_host: tuple[HostSettings, ...] = ()
+    forms_quickly: bool = True
 
     def leaving_out(self, hosts: Collection[str]) -> Topology:
         """The topology for a run that writes no files on these hosts."""

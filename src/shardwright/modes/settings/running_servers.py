@@ -23,7 +23,7 @@ from shardwright.server.limits import MAXCLIENTS, disk_hint
 from shardwright.server.modules import missing_modules, module_differences
 from shardwright.server.running_settings import ServerFacts
 from shardwright.server.settings_diff import differing_settings, is_live
-from shardwright.server.temporary_settings import FENCE, FENCED, STOPPING
+from shardwright.server.temporary_settings import COPY_ON_REQUEST, FENCE, FENCED, STOPPING
 
 _RESTART = "run a deploy: it restarts servers if that is safe"
 
@@ -142,9 +142,12 @@ def _settings(wanted: Wanted, seat: Seat, server: ObservedServer) -> Iterator[Fi
         yield Finding("setting-differs", Severity.WARNING, str(seat), message, hint)
     if is_held(server):
         settings = without_hold(settings)
-        message = (
-            f"{seat} has started without data, so it is held: no replica can sync from it, and it can't be elected"
-        )
+        if COPY_ON_REQUEST.pair in server.settings.items():
+            message = f"{seat} has started without data, so it is held: the run that added it has not released it"
+        else:
+            message = (
+                f"{seat} has started without data, so it is held: no replica can sync from it, and it can't be elected"
+            )
         hint = f"shardwright deploy {ENVIRONMENT}  assigns its role and releases it; do not change its settings by hand"
         yield Finding("setting-differs", Severity.ERROR, str(seat), message, hint)
     for name, value in differing_settings(settings, server.settings, server.product, server.version).items():

@@ -26,7 +26,7 @@ from __future__ import annotations
 from dataclasses import replace
 
 from shardwright.model.hazard_kind import HazardKind
-from shardwright.model.plan import Hazard, Phase, Plan
+from shardwright.model.plan import Hazard, Phase, Plan, steps_of
 from shardwright.modes.cluster.plan.allow_replica_migration import allow_replica_migration_phase
 from shardwright.modes.cluster.plan.announced_addresses import announce_phase, rivals_phase
 from shardwright.modes.cluster.plan.failovers import failover_phases
@@ -44,7 +44,7 @@ from shardwright.modes.cluster.plan.refusals import (
     refuse_unsafe_state,
     still_settling,
 )
-from shardwright.modes.cluster.plan.release import release_phases
+from shardwright.modes.cluster.plan.release import release_phases, with_feeding
 from shardwright.modes.cluster.plan.remove_spares import remove_spares_phase
 from shardwright.modes.cluster.plan.reset import after_resets, reset_phase
 from shardwright.modes.cluster.plan.reshard import reshard_phase, wait_for_agreement_phase
@@ -112,6 +112,8 @@ def _phases(topology: Topology, state: ClusterState) -> tuple[list[Phase | None]
     feeding, electable = release_phases(topology, state, assignment, prepare)
     introduce = meet_phase(topology, state, assignment)
     gathering, bare = join_phases(topology, state, assignment)
+    held = {step.node for step in steps_of([electable])}
+    gathering = tuple(with_feeding(phase, topology, state, held) for phase in gathering)
     move, many = reshard_phase(topology, state, assignment, handed)
     room = higher_limit_phase(topology, state) if move or handed else None
     drained = replicate_drained_phase(topology, state, assignment)

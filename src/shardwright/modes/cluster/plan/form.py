@@ -5,7 +5,7 @@ pace set by the node timeout. So slots are assigned before any nodes meet, and r
 Then one round of gossip spreads everything. It starts at three seed nodes in different failure domains. Every node gets
 its own config epoch first, so that no epochs collide.
 
-It is also safe. The shorter node timeout is set only if no node has keys, and elections are off meanwhile. Replicas get
+It is also safe. The shorter node timeout is set only in a new cluster, and elections are off meanwhile. Replicas get
 lower epochs than primaries, because servers ignore messages of a node as outdated if its primary has a lower epoch.
 """
 
@@ -60,7 +60,7 @@ def prepare_phase(topology: Topology, state: ClusterState, assignment: Assignmen
     steps: list[Step] = [*_epochs(topology, state), *abandoned_restores(state), *_slots(assignment)]
     meetings = (*_within_shards(topology, state, assignment), *_between_shards(topology, state, assignment))
     if (steps or meetings) and not any(node.view.keys for node in state.nodes.values()):
-        steps += _temporary(topology, state)
+        steps += _temporary(topology, state, assignment)
     return Phase("prepare", tuple(steps), Until.PREPARED, 20.0) if steps else None
 
 
@@ -69,7 +69,7 @@ def only_forms(plan: Plan) -> bool:
     if not all(isinstance(step, SetEpoch | AddSlots | Configure | Meet | Replicate | Forget) for step in plan.steps):
         return False
     prepared = steps_of(phase for phase in plan.phases if phase.until is Until.PREPARED)
-    return any(isinstance(step, Configure) and step.temporary for step in prepared)
+    return any(isinstance(step, Configure) and step.pair == NO_ELECTIONS.pair for step in prepared)
 
 
 def meet_phase(topology: Topology, state: ClusterState, assignment: Assignment) -> Phase | None:
@@ -174,9 +174,15 @@ def forming_settings(topology: Topology) -> dict[TemporarySetting, str]:
     }
 
 
-def _temporary(topology: Topology, state: ClusterState) -> Iterator[Configure]:
-    wanted = forming_settings(topology)
-    for node in topology.nodes:
+def _temporary(topology: Topology, state: ClusterState, assignment: Assignment) -> Iterator[Configure]:
+    wanted, nodes = forming_settings(topology), topology.nodes
+    owners = {seat for seat, node in state.nodes.items() if node.slots}
+    # A cluster that is formed may have clients, although it has no keys just now. So it keeps its elections.
+    is_formed = not assignment.slots and any(owners <= group for group in state.groups)
+    if is_formed or not topology.forms_quickly:
+        wanted = {COPY_AT_ONCE: COPY_AT_ONCE.value}
+        nodes = tuple(node for node in nodes if node not in topology.left_out)
+    for node in nodes:
         settings = state.nodes[node].view.settings
         for row, value in wanted.items():
             if settings.get(row.name) != value:

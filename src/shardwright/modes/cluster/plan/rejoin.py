@@ -12,12 +12,12 @@ from shardwright.model.plan import Meet, Phase, Replicate, Until
 from shardwright.modes.cluster.observation import Role
 from shardwright.modes.cluster.plan.form import copy_seconds
 from shardwright.modes.cluster.plan.lost_shards import is_restoring
+from shardwright.modes.cluster.plan.release import release_steps, with_feeding
 from shardwright.modes.cluster.shard_copies import primary_of
 from shardwright.modes.cluster.state import ClusterState, NodeState
 from shardwright.modes.cluster.topology import Topology
 from shardwright.modes.replication.held_servers import is_held
 from shardwright.modes.replication.older_replicas import refuse_older_replicas
-from shardwright.server.temporary_settings import COPY_AT_ONCE
 
 
 def rejoin_phases(topology: Topology, state: ClusterState) -> tuple[Phase, ...]:
@@ -38,14 +38,15 @@ def rejoin_phases(topology: Topology, state: ClusterState) -> tuple[Phase, ...]:
         Phase("introduce", meetings, Until.INTRODUCED, 20.0),
         Phase("replicate", replicates, Until.REPLICATING, 60.0 + copy_seconds(state)),
     )
-    return tuple(phase for phase in phases if phase.steps)
+    held = [node.seat for node, _ in pairs]
+    return tuple(with_feeding(phase, topology, state, held) for phase in phases if phase.steps)
 
 
 def release_phase(topology: Topology, state: ClusterState) -> Phase | None:
     """Release the held replicas that have their copy."""
     links = state.links
     linked = (node.seat for node, primary in _held_members(topology, state) if links.get(node.seat) == primary.seat)
-    steps = tuple(COPY_AT_ONCE.step(seat) for seat in linked)
+    steps = tuple(step for seat in linked for step in release_steps(topology, state.nodes[seat]))
     return Phase("release new replicas", steps, Until.CONFIGURED, 30.0) if steps else None
 
 

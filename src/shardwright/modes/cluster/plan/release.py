@@ -6,15 +6,16 @@ released before they get replicas. Replicas stay held until they have their copy
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Collection, Iterator, Sequence
+from dataclasses import replace
 
-from shardwright.model.plan import Configure, Phase, Until, steps_of
+from shardwright.model.plan import Configure, Phase, Replicate, Until, steps_of
 from shardwright.model.seat import Seat
 from shardwright.modes.cluster.plan.slot_owners import Assignment
-from shardwright.modes.cluster.state import ClusterState
+from shardwright.modes.cluster.state import ClusterState, NodeState
 from shardwright.modes.cluster.topology import Topology
 from shardwright.modes.replication.held_servers import COPY_DELAY, is_held
-from shardwright.server.temporary_settings import COPY_AT_ONCE
+from shardwright.server.temporary_settings import COPY_AT_ONCE, COPY_ON_REQUEST
 
 
 def release_phases(
@@ -24,12 +25,40 @@ def release_phases(
     forming = {step.node for step in steps_of([prepare]) if isinstance(step, Configure) and step.setting == COPY_DELAY}
     held = [seat for seat in topology.nodes if is_held(state.nodes[seat].view) and seat not in forming]
     primaries = set(assignment.primaries.values())
-    return (
-        _release("release new primaries", (seat for seat in held if seat in primaries)),
-        _release("release new replicas", (seat for seat in held if seat not in primaries)),
-    )
+    early = [step for seat in held if seat in primaries for step in release_steps(topology, state.nodes[seat])]
+    late: list[Configure] = []
+    for seat in held:
+        if seat not in primaries:
+            late += release_steps(topology, state.nodes[seat], joins=True)
+    return _release("release new primaries", early), _release("release new replicas", late)
 
 
-def _release(name: str, seats: Iterable[Seat]) -> Phase | None:
-    steps = tuple(COPY_AT_ONCE.step(seat) for seat in seats)
-    return Phase(name, steps, Until.CONFIGURED, 30.0) if steps else None
+def release_steps(topology: Topology, node: NodeState, *, joins: bool = False) -> Iterator[Configure]:
+    """Release one server. `joins`: an earlier phase makes it a replica, unless it is one."""
+    if COPY_ON_REQUEST.pair in node.view.settings.items() or (joins and _may_feed_later(topology, node)):
+        usual = dict(topology.settings).get(COPY_ON_REQUEST.name, COPY_ON_REQUEST.default)
+        yield Configure(node.seat, COPY_ON_REQUEST.name, usual)
+    yield COPY_AT_ONCE.step(node.seat)
+
+
+def with_feeding(phase: Phase, topology: Topology, state: ClusterState, held: Collection[Seat]) -> Phase:
+    """The phase, in which each `held` server that becomes a replica is also prepared for a takeover.
+
+    The run may end before it has released that replica. A replica without a link feeds nobody anyway, and is not elected.
+    """
+    joining = [step.node for step in phase.steps if isinstance(step, Replicate) and step.node in held]
+    steps = [COPY_ON_REQUEST.step(seat) for seat in joining if _may_feed_later(topology, state.nodes[seat])]
+    return replace(phase, steps=(*phase.steps, *steps))
+
+
+def _may_feed_later(topology: Topology, node: NodeState) -> bool:
+    if node.primary_id is not None:
+        return False  # its guard releases it, or an earlier phase has prepared it
+    # With this factor, it could be elected without its copy. Then only the hold keeps it from emptying the others.
+    if any(name.endswith("-validity-factor") and value == "0" for name, value in topology.settings):
+        return False
+    return node.view.settings.get(COPY_ON_REQUEST.name) == COPY_ON_REQUEST.default
+
+
+def _release(name: str, steps: Sequence[Configure]) -> Phase | None:
+    return Phase(name, tuple(steps), Until.CONFIGURED, 30.0) if steps else None
