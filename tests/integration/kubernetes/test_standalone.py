@@ -106,6 +106,9 @@ def test_a_pod_without_a_password_has_flushall_disabled(made: SentinelPods) -> N
     pods.write((MODE[0], 'mode: standalone\nsettings: {rename-command: FLUSHALL ""}'), no_password)
     assert "limit the users" not in made.deploy()  # the server has read the rule from its file
     assert "NOPERM" in flush()
+    pods.write(STANDALONE, no_password)
+    made.deploy(*CONSENT)  # the pod no longer mounts a Secret
+    assert flush().strip() == "OK"
 
 
 @pytest.mark.long
