@@ -9,6 +9,7 @@ import socket
 from pathlib import Path
 
 import pytest
+from redis.exceptions import NoPermissionError
 from redis.sentinel import Sentinel
 from tests.kit.hosts.lab_sentinels import Deployment, row
 from tests.kit.lab import Lab
@@ -48,3 +49,35 @@ def test_they_come_and_go_without_a_restart_of_a_server(lab: Lab, tmp_path: Path
     assert not any(logs_in(address, 26379, None) for address in made.hosts)
     assert [server.info()["maxmemory"] for server in servers] == [0, 0, 0]
     assert [server.info()["run_id"] for server in servers] == runs
+
+
+def test_the_verbs_work_with_all_options_of_hosts_at_once(lab: Lab, tmp_path: Path) -> None:
+    hosts = lab.fresh(3)
+    made = Deployment(tmp_path, hosts, "redis")
+    opened = (tmp_path / "cluster.yml").read_text().replace("sentinel: {", "sentinel: {open: true, ")
+    paths = "logfile: /var/log/cache/server.log, unixsocket: /run/cache/server.sock"
+    made.write(f"{opened}settings: {{bind: '*', maxmemory: 10%, rename-command: FLUSHALL '', {paths}}}\n")
+
+    def succeeds(verb, *words):
+        done = made.shardwright(verb, ".", *words, timeout=600)
+        assert done.code == 0, done
+        return done
+
+    def primary():
+        return Sentinel([(address, 26379) for address in made.hosts]).master_for("cache", password=CANARY)
+
+    succeeds("deploy")
+    primary().set("greeting", "hello")
+    assert "Ready to accept" in succeeds("logs").out
+    succeeds("drill", "--confirm-drill", "trial")
+    succeeds("reboot")
+    succeeds("backup", "--to", "sets")
+    succeeds("remove", "--allow", "stops-servers", "--data", "delete_data=trial")
+    succeeds("restore", "--from", "sets")
+    assert (again := succeeds("deploy")).changed_nothing, again
+    with pytest.raises(NoPermissionError):
+        primary().flushall()
+    assert primary().get("greeting") == b"hello"
+    for host in hosts:
+        assert host.exec("stat -c %F /run/cache/server.sock").stdout.strip() == "socket"
+        assert "Ready to accept" in host.exec("cat /var/log/cache/server.log").stdout

@@ -306,11 +306,12 @@ OF_SENTINELS = {
     "count": values(
         "sentinel.count", 5, 7, good={"hosts.0.instances": 7, "replicas": 6}, says="servers-unnamed", stays=_THEIR_DATA
     ),
+    "open": values("sentinel.open", True, good=_CLOSED, stays=r"user shardwright:member:operator off ~"),
     "primary_name": values("sentinel.primary_name", "one", "two", refused="primary-renamed"),
     "haproxy": values(
         "haproxy",
-        {"listen": "loopback", "port_offset": 10, "program": "HERE/one/haproxy"},
-        {"listen": "host", "port_offset": 10_000, "program": "HERE/two/haproxy"},
+        {"listen": "loopback", "port_offset": 10, "program": "HERE/one/haproxy", "timeout": 60},
+        {"listen": "host", "port_offset": 10_000, "program": "HERE/two/haproxy", "timeout": 0},
         good=_METRICS,
     ),
 }
