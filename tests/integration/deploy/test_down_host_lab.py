@@ -37,7 +37,7 @@ def test_a_leaked_password_is_retired_while_a_primarys_host_is_off(lab, tmp_path
     site.deploy_with_keys()
     shards = len(site.primaries())
     site.switch_off(site.hosts[0])
-    wait_for(lambda: len(site.primaries()) == shards, "the failover", 180)
+    wait_for(lambda: site.has_primaries(shards), "the failover", 180)
     site.write(site.spec(RETIRED, "slowlog-max-len: 77"))
 
     plain = site.deploy(by=front_end)

@@ -88,6 +88,13 @@ class ThreeHosts(Played):
     def primaries(self) -> list[tuple[str, int]]:
         return [place for place, role in zip(self.servers(), self.ask("ROLE"), strict=True) if role[0] == "master"]
 
+    def has_primaries(self, count: int) -> bool:
+        """For waits. In a failover, Sentinels close the connections of clients."""
+        try:
+            return len(self.primaries()) == count
+        except redis.ConnectionError:
+            return False
+
     def ask(self, *command: object, of: list[tuple[str, int]] | None = None, **login: str) -> list:
         """The replies of all living servers, or `of` others. None stands for a refused login."""
         replies = []
