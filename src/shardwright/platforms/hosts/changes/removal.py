@@ -113,6 +113,9 @@ def leftovers(blueprint: Blueprint, state: HostState, *, with_data: bool, remove
     if blueprint.user and state.user and with_data and not _made_here(state):
         name = blueprint.user.name
         yield f"the user {name} stays: shardwright may not have made it (if nobody needs it: userdel {name})"
+    elif blueprint.user and state.user and with_data and blueprint.named_paths:
+        name, directories = blueprint.user.name, sorted({named.directory for named in blueprint.named_paths})
+        yield f"the user {name} stays, with what it has in {', '.join(directories)} (once that is gone: userdel {name})"
 
 
 def _made_here(state: HostState) -> bool:
@@ -217,7 +220,8 @@ def _directories(blueprint: Blueprint, state: HostState, with_data: bool) -> Ite
         there = sorted(set(there) - set(ROOTS), key=lambda path: (-path.count("/"), path))
         text = f"remove {len(there)} directories if they are empty"
         yield Change(Removal.DIRECTORIES, text, Remove(("drop_folders", *there)))
-    if blueprint.user and state.user and with_data and _made_here(state):
+    # Log files and the directories of sockets stay. The next account with this ID would get them, not the next deploy.
+    if blueprint.user and state.user and with_data and _made_here(state) and not blueprint.named_paths:
         text = f"remove the user {blueprint.user.name}, unless backups or another cluster need it"
         owned = [d.path for d in blueprint.directories if d.owner == blueprint.user.name]
         yield Change(Removal.DIRECTORIES, text, Remove(("drop_account_unless_used", blueprint.user.name, *owned)))
