@@ -13,6 +13,7 @@
 {{/* The user's volumes and mounts for the jobs, with the claim, as JSON. */}}
 {{- define "shardwright.jobStorage" -}}
 {{- $volumes := concat (.Values.volumes | default list) ((.Values.backups).volumes | default list) -}}
+{{- $volumes = include "shardwright.withSecretNames" (dict "root" . "items" $volumes) | fromJsonArray -}}
 {{- $mounts := concat (.Values.volumeMounts | default list) ((.Values.backups).volumeMounts | default list) -}}
 {{- with include "shardwright.claim" . -}}
   {{- $to := include "shardwright.directoryOf" (($.Values.cluster.backup).to | default "") -}}
@@ -85,13 +86,13 @@ app.kubernetes.io/component: backup
   {{- $mounts = append $mounts (dict "name" "shardwright-engine" "mountPath" "/shardwright-engine" "readOnly" true) -}}
 {{- end -}}
 name: {{ .name }}
-image: {{ quote $values.image }}
+image: {{ include "shardwright.image" (dict "root" .root "image" $values.image) | quote }}
 imagePullPolicy: {{ $values.imagePullPolicy }}
 command: {{ toJson .command }}
 workingDir: /tmp
-env: {{ concat $env ($values.env | default list) ($own.env | default list) | toJson }}
+env: {{ include "shardwright.withSecretNames" (dict "root" .root "items" (concat $env ($values.env | default list) ($own.env | default list))) }}
 {{- with concat ($values.envFrom | default list) ($own.envFrom | default list) }}
-envFrom: {{ include "shardwright.envFrom" (dict "root" $.root "sources" .) }}
+envFrom: {{ include "shardwright.withSecretNames" (dict "root" $.root "items" .) }}
 {{- end }}
 {{- with $own.resources }}
 resources: {{ toJson . }}
@@ -113,7 +114,7 @@ volumeMounts: {{ concat $mounts (include "shardwright.jobStorage" .root | fromJs
 
 {{/* Copies the server and the modules out of the servers' image. If that fails, the job uses the bundled engine. */}}
 {{- define "shardwright.engineContainer" -}}
-{{- $pods := .Values.cluster.kubernetes -}}
+{{- $pods := (include "shardwright.spec" . | fromJson).kubernetes -}}
 {{- $known := .Files.Get "known-modules.json" | fromJson -}}
 {{- $command := list "sh" "-c" "sh /etc/shardwright/copy-engine.sh \"$@\" || true" "sh" "/shardwright-engine" (include "shardwright.product" .) -}}
 {{- range $module := .Values.cluster.modules -}}
@@ -156,7 +157,8 @@ volumeMounts:
 {{/* That of the reconciler, and the servers' fsGroup, so that a job may write to a new volume. */}}
 {{- define "shardwright.jobSecurity" -}}
 {{- $ids := dict "runAsUser" 999 -}}
-{{- if hasKey .Values.cluster.kubernetes "securityContext" }}{{ $ids = .Values.cluster.kubernetes.securityContext }}{{ end -}}
+{{- $pods := (include "shardwright.spec" . | fromJson).kubernetes -}}
+{{- if hasKey $pods "securityContext" }}{{ $ids = $pods.securityContext }}{{ end -}}
 {{- $security := dict "fsGroupChangePolicy" "OnRootMismatch" -}}
 {{- if kindIs "map" $ids -}}
   {{- with ternary $ids.fsGroup $ids.runAsUser (hasKey $ids "fsGroup") }}{{ $_ := set $security "fsGroup" (int64 .) }}{{ end -}}
@@ -188,7 +190,7 @@ spec:
   {{- end }}
   {{- end }}
   securityContext: {{ include "shardwright.jobSecurity" $root }}
-  {{- with include "shardwright.pullSecrets" (dict "root" $root "names" $pullSecrets) | fromJsonArray | uniq }}
+  {{- with include "shardwright.pullSecrets" (dict "root" $root "names" $pullSecrets) | fromJsonArray }}
   imagePullSecrets:
     {{- range . }}
     - name: {{ quote . }}
@@ -230,6 +232,7 @@ spec:
 {{- if include "shardwright.backsUp" . }}{{ $_ = set $jobs "place" (include "shardwright.placeId" .) }}{{ end -}}
 {{- with $claim.size -}}
   {{- $spec := dict "accessModes" ($claim.accessModes | default (list "ReadWriteOnce")) "resources" (dict "requests" (dict "storage" .)) -}}
+  {{- with and (not (hasKey $claim "storageClassName")) (include "shardwright.globalClass" $) }}{{ $_ = set $spec "storageClassName" . }}{{ end -}}
   {{- $_ = set $jobs "newClaim" (merge $spec (pick $claim "storageClassName")) -}}
 {{- end -}}
 {{- with (.Values.restore).from -}}

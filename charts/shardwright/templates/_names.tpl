@@ -24,9 +24,28 @@ its data under that name.
 {{- $name -}}
 {{- end -}}
 
-{{/* For parent charts, so its name is frozen: the Service for clients. Takes .Subcharts.ALIAS. */}}
+{{/* The Service for clients. This and the next three are for parent charts, so their names are frozen. Each takes .Subcharts.ALIAS. */}}
 {{- define "shardwright.serviceName" -}}
 {{ include "shardwright.cluster" . }}
+{{- end -}}
+
+{{/* Its port: that of the servers or of haproxy. With Sentinels and no haproxy, the Service has only theirs. */}}
+{{- define "shardwright.servicePort" -}}
+{{- if and (eq (toString .Values.cluster.mode) "sentinel") (not .Values.cluster.haproxy) -}}
+  {{- include "shardwright.sentinelPort" . -}}
+{{- else -}}
+  {{- .Values.cluster.port | default 6379 | int -}}
+{{- end -}}
+{{- end -}}
+
+{{/* The port of the Sentinels; empty in other modes. */}}
+{{- define "shardwright.sentinelPort" -}}
+{{- if eq (toString .Values.cluster.mode) "sentinel" }}{{ add (.Values.cluster.port | default 6379) 20000 }}{{ end -}}
+{{- end -}}
+
+{{/* What clients ask the Sentinels for. */}}
+{{- define "shardwright.primaryName" -}}
+{{- (.Values.cluster.sentinel).primary_name | default (include "shardwright.cluster" .) -}}
 {{- end -}}
 
 {{/* The name of the chart's objects. */}}
@@ -64,27 +83,17 @@ A subchart can't see the values of another, but all share the map .Release. So e
     {{- $_ := set $source "secret" (include "shardwright.expand" (dict "root" $.root "path" (print "cluster." $path ".secret") "name" .)) -}}
   {{- end -}}
 {{- end -}}
-{{- with .spec.kubernetes.imagePullSecrets -}}
-  {{- $_ := set $.spec.kubernetes "imagePullSecrets" (include "shardwright.pullSecrets" (dict "root" $.root "names" .) | fromJsonArray) -}}
-{{- end -}}
 {{- end -}}
 
-{{/* The expanded names of imagePullSecrets, as JSON. Takes root and names. */}}
-{{- define "shardwright.pullSecrets" -}}
-{{- $names := list -}}
-{{- range .names -}}
-  {{- $names = append $names (include "shardwright.expand" (dict "root" $.root "path" "imagePullSecrets" "name" .)) -}}
-{{- end -}}
-{{- toJson $names -}}
-{{- end -}}
-
-{{/* envFrom with the expanded names of its Secrets, as JSON. Takes root and sources. */}}
-{{- define "shardwright.envFrom" -}}
-{{- $sources := deepCopy .sources -}}
-{{- range $source := $sources -}}
-  {{- with ($source.secretRef).name -}}
-    {{- $_ := set $source.secretRef "name" (include "shardwright.expand" (dict "root" $.root "path" "envFrom" "name" (toString .))) -}}
+{{/* The items of env, envFrom or volumes with the expanded names of their Secrets, as JSON. Takes root and items. */}}
+{{- define "shardwright.withSecretNames" -}}
+{{- $items := deepCopy (.items | default list) -}}
+{{- range $item := $items -}}
+  {{- range $path, $reference := dict "env" ($item.valueFrom).secretKeyRef "envFrom" $item.secretRef "volumes" $item.secret -}}
+    {{- range $field, $name := pick ($reference | default dict) "name" "secretName" -}}
+      {{- $_ := set $reference $field (include "shardwright.expand" (dict "root" $.root "path" $path "name" (toString $name))) -}}
+    {{- end -}}
   {{- end -}}
 {{- end -}}
-{{- toJson $sources -}}
+{{- toJson $items -}}
 {{- end -}}

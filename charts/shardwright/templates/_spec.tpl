@@ -21,6 +21,7 @@ labels: {{- include "shardwright.labels" . | nindent 2 }}
 {{- $_ = set $spec "name" (include "shardwright.cluster" .) -}}
 {{- $_ = set $spec "platform" "kubernetes" -}}
 {{- include "shardwright.expandSecrets" (dict "root" . "spec" $spec) -}}
+{{- include "shardwright.applyGlobals" (dict "root" . "spec" $spec) -}}
 {{- /* Helm reads the servers' words yes and no as true and false. */ -}}
 {{- range $name, $value := $spec.settings -}}
   {{- if kindIs "bool" $value }}{{ $_ = set $spec.settings $name (ternary "yes" "no" $value) }}{{ end -}}

@@ -40,7 +40,7 @@ spec:
       {{- end }}
       containers:
         - name: reconciler
-          image: {{ quote $image }}
+          image: {{ include "shardwright.image" (dict "root" . "image" $image) | quote }}
           imagePullPolicy: {{ .Values.imagePullPolicy }}
           command: [shardwright]
           args:
@@ -55,12 +55,12 @@ spec:
             - --allow={{ . }}
             {{- end }}
           workingDir: /tmp
-          {{- with .Values.envFrom }}
-          envFrom: {{ include "shardwright.envFrom" (dict "root" $ "sources" .) }}
+          {{- with .Values.resources }}
+          resources: {{ toJson . }}
           {{- end }}
-          {{- range $field := list "env" "resources" }}
+          {{- range $field := list "env" "envFrom" }}
           {{- with get $.Values $field }}
-          {{ $field }}: {{ toJson . }}
+          {{ $field }}: {{ include "shardwright.withSecretNames" (dict "root" $ "items" .) }}
           {{- end }}
           {{- end }}
           ports:
@@ -91,6 +91,6 @@ spec:
           configMap:
             name: {{ include "shardwright.specName" . }}
         - {name: tmp, emptyDir: {}}
-        {{- range .Values.volumes }}
+        {{- range include "shardwright.withSecretNames" (dict "root" . "items" .Values.volumes) | fromJsonArray }}
         - {{ toJson . }}
         {{- end }}

@@ -234,7 +234,7 @@ def _made(spec: ClusterSpec, tls: Tls) -> Certificates:
 def _service_names(cluster: str, kubernetes: KubernetesSpec) -> tuple[str, ...]:
     """The names under which clients reach the Services of pods. The wildcards also cover pods that are added later."""
     namespace, domain = kubernetes.namespace, service_domain(kubernetes.namespace)
-    domains = (domain, f"{domain}.cluster.local")
+    domains = (domain, f"{domain}.{kubernetes.cluster_domain}")
     ours = (cluster, f"{cluster}.{namespace}", *(f"{name}.{one}" for one in domains for name in (cluster, "*")))
     return (*ours, *LOOPBACK, *(kubernetes.expose.hosts if kubernetes.expose else ()))
 

@@ -9,6 +9,9 @@ import subprocess
 import pytest
 import yaml
 from tests.kit.pods.helm import HELM, needs_helm, parent_chart, rendered, template
+from tests.kit.pods.pod_specs import pods
+
+from shardwright.app.environment import read
 
 pytestmark = needs_helm
 OWN_NAME = "{{ .Release.Name }}-{{ .Chart.Name }}"
@@ -77,6 +80,8 @@ def test_templates_give_the_same_objects_as_the_names_themselves():
     values = """\
 imagePullSecrets: ["NAME-pull"]
 envFrom: [{secretRef: {name: "NAME-env"}}, {configMapRef: {name: more}}]
+env: [{name: A, valueFrom: {secretKeyRef: {name: "NAME-env", key: a}}}, {name: B, value: "{{ b }}"}]
+volumes: [{name: keys, secret: {secretName: "NAME-keys"}}]
 backups: {claim: {size: 1Gi}, envFrom: [{secretRef: {name: "NAME-restic"}}]}
 restore: {from: /backups}
 cluster:
@@ -97,3 +102,103 @@ def test_other_values_stay_text():
 @pytest.mark.parametrize("field", ["name: '%s'", "tls: {secret: '%s'}", "security: {password: {secret: '%s/key'}}"])
 def test_a_template_without_a_result_does_not_get_the_default(field):
     assert "gives no name" in template(f"cluster: {{{field % '{{ .Values.typo }}'}}}").stderr
+
+
+def spec_of(*values):
+    (text,) = {one["data"]["cluster.yml"] for one in rendered(*values) if one["kind"] == "ConfigMap"}
+    return json.loads(text)
+
+
+def test_global_values_give_the_same_objects_as_the_fields_themselves():
+    common = """\
+backups: {claim: {size: 1Gi}}
+restore: {from: /backups}
+cluster: {tls: true, backup: {to: /backups}, exporter: {image: "quay.io/a/exporter:1"}, haproxy: {image: "haproxy:3"}}
+"""
+    shared = """\
+image: localhost:5000/team/tool@sha256:0123
+imagePullSecrets: [own, first]
+global:
+  imageRegistry: mirror.example.com/hub/
+  imagePullSecrets: [first, {name: "{{ .Release.Name }}-pull"}]
+  defaultStorageClass: fast
+  clusterDomain: corp.example
+  compatibility: {openshift: {adaptSecurityContext: force}}
+"""
+    fields = """\
+image: mirror.example.com/hub/team/tool@sha256:0123
+imagePullSecrets: [first, cache-pull, own]
+backups: {claim: {storageClassName: fast}}
+cluster:
+  exporter: {image: "mirror.example.com/hub/a/exporter:1"}
+  haproxy: {image: "mirror.example.com/hub/library/haproxy:3"}
+  kubernetes:
+    image: mirror.example.com/hub/valkey:9
+    imagePullSecrets: [first, cache-pull]
+    storage: {storageClassName: fast}
+    clusterDomain: corp.example
+    securityContext: none
+"""
+    expected = rendered(common, fields)
+    assert rendered(common, shared) == expected
+    assert rendered(common, shared, fields) == expected
+
+
+def test_the_defaults_of_bitnamis_charts_change_nothing():
+    defaults = """\
+global:
+  {imageRegistry: "", imagePullSecrets: [], defaultStorageClass: "", storageClass: "", redis: {password: ""},
+   compatibility: {openshift: {adaptSecurityContext: auto}}}
+"""
+    assert rendered(defaults) == rendered()
+
+
+def test_global_values_of_another_shape_are_left_to_their_charts():
+    assert rendered("global: {storageClass: {name: a}, imageRegistry: null, compatibility: true}") == rendered()
+
+
+@pytest.mark.parametrize(
+    ("fields", "storage"),
+    [
+        ("kubernetes: {storage: {storageClassName: ''}}", {"storageClassName": ""}),
+        ("kubernetes: {storage: {emptyDir: true}}", {"emptyDir": True}),
+        ("persistence: {aof: false, save: []}", None),
+        ("persistence: {aof: false, save: []}, mode: standalone", {"storageClassName": "fast"}),
+        ("persistence: {aof: false, save: []}, replicas: 0", {"storageClassName": "fast"}),
+    ],
+)
+def test_the_global_class_is_only_for_claims_that_name_none(fields, storage):
+    assert spec_of("global: {storageClass: fast}", f"cluster: {{{fields}}}")["kubernetes"].get("storage") == storage
+
+
+@pytest.mark.parametrize(
+    ("fields", "helper", "port_name"),
+    [
+        ({"mode": "standalone"}, "servicePort", "client"),
+        ({"mode": "sentinel", "port": 7000}, "servicePort", "sentinel"),
+        ({"mode": "sentinel", "port": 7000, "haproxy": {"image": "haproxy:3"}}, "servicePort", "client"),
+        ({"mode": "sentinel", "haproxy": {"image": "haproxy:3"}}, "sentinelPort", "sentinel"),
+    ],
+)
+def test_the_parent_knows_the_port_that_a_deploy_gives_the_service(parent, fields, helper, port_name):
+    (parent / "templates/app.yaml").write_text(
+        f'kind: App\nport: {{{{ include "shardwright.{helper}" .Subcharts.cache }}}}'
+    )
+    done = render(parent, cache=alias(**fields), queue={"enabled": False})
+    objects = {one["kind"]: one for one in yaml.safe_load_all(done.stdout) if one}
+    manifests = {str(one): one.text for one in pods(objects["ConfigMap"]["data"]["cluster.yml"])}
+    ports = {port["name"]: port["port"] for port in yaml.safe_load(manifests["Service shop"])["spec"]["ports"]}
+    assert objects["App"]["port"] == ports[port_name]
+
+
+def test_the_values_that_people_bring_from_bitnami_only_get_warnings(tmp_path):
+    values = """\
+cluster:
+  mode: standalone
+  kubernetes: {resources: {limits: {memory: 1500Mi}}}
+  settings: {maxmemory: 1000mb, rename-command: [FLUSHDB "", FLUSHALL ""]}
+"""
+    (tmp_path / "cluster.yml").write_text(json.dumps(spec_of(values)))
+    environment = read(tmp_path / "cluster.yml")
+    assert {warning.code for warning in environment.warnings} == {"memory-limit-low", "security-open"}
+    assert environment.spec.security.denials == ("-flushall", "-flushdb")

@@ -25,6 +25,7 @@ CHANGES = [
         "sidecarResources": {"requests": {"cpu": f"{n}m"}, "limits": {"cpu": n}},
         "healAfter": 3600 * n,
         "retireAfter": 3600 * n,
+        "clusterDomain": f"k{n}.example",
         "access": access,
         "adopt": {"app": f"gone-{n}"},
         "serviceAccountName": ("deployer", "default")[n - 1],

@@ -101,6 +101,7 @@ def section_of(draft: Draft) -> KubernetesSpec | None:
         context=section.context,
         kubeconfig=str(draft.directory / path) if section.kubeconfig else "",
         namespace=section.namespace,
+        cluster_domain=section.clusterDomain or "cluster.local",
         access=Access(section.access),
         port=draft.number("port") or 6379,
         storage_class=section.storage.storageClassName or _class_name(draft, section),

@@ -424,6 +424,7 @@ class KubernetesSpec:
         memory: memory limit of a container in bytes; 0 for none.
         heal_after: seconds after which the members of a silent node get new volumes on other nodes; 0 for never.
         retire_after: the same for members that wait for their local volumes on a drained node.
+        cluster_domain: what the full DNS names of Services end with.
     """
 
     image: str
@@ -456,6 +457,7 @@ class KubernetesSpec:
     memory: int = 0
     heal_after: int = 0
     retire_after: int = 0
+    cluster_domain: str = "cluster.local"
 
     @property
     def security_context(self) -> dict[str, Any]:

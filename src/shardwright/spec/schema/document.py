@@ -238,6 +238,9 @@ class KubernetesSection(Section):
     context: str = Field(default="", description="a context of the kubeconfig")
     kubeconfig: PathText = Field(default="", description="path of a kubeconfig")
     namespace: Annotated[str, AfterValidator(names.object_name)] = Field(default="", description="a namespace")
+    clusterDomain: Annotated[str, AfterValidator(names.dotted_name)] = Field(
+        default="cluster.local", description="the DNS domain of the Kubernetes cluster, for certificates"
+    )
     access: Annotated[str, AfterValidator(word(Access))] = Field(
         default="port-forward", description="port-forward or direct"
     )

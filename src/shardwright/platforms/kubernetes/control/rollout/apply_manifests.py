@@ -212,7 +212,7 @@ def _apply(api: Api, manifest: Manifest, *, dry: bool, force: bool) -> Object:
         if any(cause.get("field") == "spec.volumeClaimTemplates" for cause in causes):
             text = f"{manifest}: cluster.yml asks for another kind of volumes, and Kubernetes can't change them"
             hint = (
-                "set kubernetes.storage back; or "
+                "set kubernetes.storage back (for the default class: storageClassName: ''); or "
                 "rebuild from a backup:  shardwright explain deploying: Changes that need downtime"
             )
             raise PlanError("volumes-changed", text, hint=hint) from None
