@@ -8,8 +8,18 @@ kind: Role
 metadata:
   name: shardwright
 rules:
-  - apiGroups: ["", apps, policy, networking.k8s.io]
-    resources: [services, configmaps, secrets, statefulsets, poddisruptionbudgets, networkpolicies]
+  # One group a rule. Otherwise it grants pairs such as apps/secrets, which the admin of a namespace can't pass on.
+  - apiGroups: [""]
+    resources: [services, configmaps, secrets]
+    verbs: [get, list, create, patch, delete]
+  - apiGroups: [apps]
+    resources: [statefulsets]
+    verbs: [get, list, create, patch, delete]
+  - apiGroups: [policy]
+    resources: [poddisruptionbudgets]
+    verbs: [get, list, create, patch, delete]
+  - apiGroups: [networking.k8s.io]
+    resources: [networkpolicies]
     verbs: [get, list, create, patch, delete]
   - apiGroups: [""]
     resources: [pods]
@@ -17,9 +27,13 @@ rules:
   - apiGroups: [""]
     resources: [pods/portforward]
     verbs: [get, create]
-  # Optional: to judge a default limit on memory before pods get it, and to preview that an undone change needs no restart.
-  - apiGroups: ["", apps]
-    resources: [limitranges, controllerrevisions]
+  # Optional: to judge a default limit on memory before pods get it.
+  - apiGroups: [""]
+    resources: [limitranges]
+    verbs: [list]
+  # Optional: to preview that an undone change needs no restart.
+  - apiGroups: [apps]
+    resources: [controllerrevisions]
     verbs: [list]
   # Optional: to prove that the Service for clients has the members as its endpoints. Without it, a proof warns.
   - apiGroups: [discovery.k8s.io]

@@ -1,9 +1,13 @@
 # Generated from docs/kubernetes-role.yaml by: SHARDWRIGHT_UPDATE_GOLDEN=1 scripts/test tests/golden
 rules:
-  - {"apiGroups": ["", "apps", "policy", "networking.k8s.io"], "resources": ["services", "configmaps", "secrets", "statefulsets", "poddisruptionbudgets", "networkpolicies"], "verbs": ["get", "list", "create", "patch", "delete"]}
+  - {"apiGroups": [""], "resources": ["services", "configmaps", "secrets"], "verbs": ["get", "list", "create", "patch", "delete"]}
+  - {"apiGroups": ["apps"], "resources": ["statefulsets"], "verbs": ["get", "list", "create", "patch", "delete"]}
+  - {"apiGroups": ["policy"], "resources": ["poddisruptionbudgets"], "verbs": ["get", "list", "create", "patch", "delete"]}
+  - {"apiGroups": ["networking.k8s.io"], "resources": ["networkpolicies"], "verbs": ["get", "list", "create", "patch", "delete"]}
   - {"apiGroups": [""], "resources": ["pods"], "verbs": ["list", "patch", "delete"]}
   - {"apiGroups": [""], "resources": ["pods/portforward"], "verbs": ["get", "create"]}
-  - {"apiGroups": ["", "apps"], "resources": ["limitranges", "controllerrevisions"], "verbs": ["list"]}
+  - {"apiGroups": [""], "resources": ["limitranges"], "verbs": ["list"]}
+  - {"apiGroups": ["apps"], "resources": ["controllerrevisions"], "verbs": ["list"]}
   - {"apiGroups": ["discovery.k8s.io"], "resources": ["endpointslices"], "verbs": ["list"]}
   - {"apiGroups": [""], "resources": ["pods/exec"], "verbs": ["get", "create"]}
   - {"apiGroups": [""], "resources": ["events"], "verbs": ["list"]}

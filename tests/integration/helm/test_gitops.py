@@ -45,7 +45,7 @@ def containers(pods):
     return set(pods.kubectl("get", "pods", selector, "-ojsonpath={..containerID}").split())
 
 
-def start_parent(release, chart, image, *words, **aliases):
+def start_parent(release, chart, image, *words, cluster_admin=False, **aliases):
     """Install or upgrade the release `cache` of a parent chart. `aliases` has more fields of each cluster."""
     values = {}
     for alias, fields in aliases.items():
@@ -53,7 +53,9 @@ def start_parent(release, chart, image, *words, **aliases):
         values[alias]["cluster"] |= fields
     file = release.pods.directory / "parent.yaml"
     file.write_text(yaml.safe_dump(values))
-    return release.start("upgrade", "--install", "cache", str(chart), f"--values={file}", *words)
+    return release.start(
+        "upgrade", "--install", "cache", str(chart), f"--values={file}", *words, cluster_admin=cluster_admin
+    )
 
 
 def test_aliases_that_shared_a_server_under_0_5_0_get_one_each(release, old, tool_image, tmp_path):
@@ -62,7 +64,7 @@ def test_aliases_that_shared_a_server_under_0_5_0_get_one_each(release, old, too
     pages = {"settings": {"maxmemory": "50mb", "maxmemory-policy": "allkeys-lru"}}
     queue = {"settings": {"maxmemory": "50mb", "maxmemory-policy": "noeviction"}}
     old_parent = parent_chart(tmp_path / "old/app", "pages", "queue", chart=old_chart)
-    release.finish(start_parent(release, old_parent, old_image, *WAIT, pages=pages, queue=queue))
+    release.finish(start_parent(release, old_parent, old_image, *WAIT, cluster_admin=True, pages=pages, queue=queue))
     assert len(pods.uids()) == 1
     server(pods, "cache").mset(KEYS)
     before = containers(pods)
@@ -86,7 +88,7 @@ def test_aliases_that_shared_a_server_under_0_5_0_get_one_each(release, old, too
     wait_for(lambda: "set cluster.name back to cache." in pods.kubectl(*hint), limit=120)
     assert len(pods.uids()) == 2
 
-    release.finish(release.start("rollback", "cache", "1", *WAIT))
+    release.finish(release.start("rollback", "cache", "1", *WAIT, cluster_admin=True))
     assert containers(pods) == before
     assert server(pods, "cache").dbsize() == len(KEYS)
 
@@ -110,7 +112,7 @@ def test_a_release_of_0_5_0_is_protected_without_a_restart_and_stays_so(release,
     release.run("upgrade")
     assert containers(pods) == before
 
-    release.finish(release.start("rollback", "cache", "1", *WAIT))
+    release.finish(release.start("rollback", "cache", "1", *WAIT, cluster_admin=True))
     assert "0.5.0" in pods.kubectl("exec", "deployment/cache-reconciler", "--", "shardwright", "--version")
     assert containers(pods) == before
     assert at_risk(live_objects(pods), "cache") == set()

@@ -20,6 +20,7 @@ from tests.kit.waiting import wait_for
 
 CHART = ROOT / "charts/shardwright"
 HELM = os.environ.get("SHARDWRIGHT_TEST_HELM") or shutil.which("helm")
+TENANT = "tenant"
 needs_helm = pytest.mark.skipif(HELM is None, reason="there is no helm; scripts/test installs it")
 
 
@@ -67,16 +68,25 @@ def parent_chart(directory: Path, *aliases: str, chart: Path = CHART) -> Path:
 
 
 class Release:
-    """The release `cache`. Its values are made of the `cluster.yml` that `pods` has written."""
+    """The release `cache`. Its values are made of the `cluster.yml` that `pods` has written.
+
+    Helm runs as `TENANT`, who has only the built-in role `admin` in the namespace. The cluster's administrator takes
+    over once the values have had `clusterRole`, and for the charts up to 0.5.0, whose Role no tenant may grant.
+    """
 
     def __init__(self, pods: Pods, tool_image: str) -> None:
         self.pods, self.tool_image = pods, tool_image
         self.chart = subprocess.check_output([SHARDWRIGHT, "chart"], text=True, timeout=60).strip()
         pods.put_secret("login", password=CANARY)
+        self.has_cluster_role = False
+        if not pods.kubectl("get", "rolebinding", TENANT, "--ignore-not-found"):
+            pods.kubectl("create", "rolebinding", TENANT, "--clusterrole=admin", f"--user={TENANT}")
 
-    def start(self, *words: str) -> subprocess.Popen[str]:
-        """Start Helm as the administrator."""
+    def start(self, *words: str, cluster_admin: bool = False) -> subprocess.Popen[str]:
+        """Start Helm. Set `cluster_admin` to install a chart up to 0.5.0, or to roll back to one."""
         line = [str(HELM), f"--kubeconfig={self.pods.lab.kubeconfig}", f"--namespace={self.pods.space}", *words]
+        if not (cluster_admin or self.has_cluster_role):
+            line.append(f"--kube-as-user={TENANT}")
         return subprocess.Popen(
             line, stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True
         )
@@ -85,7 +95,10 @@ class Release:
         """Start `helm install` or `helm upgrade`. `more` are values beside `cluster`."""
         file = self.pods.directory / "values.yaml"
         file.write_text(values_of(self.pods.directory / "cluster.yml", self.tool_image, **more))
-        return self.start(verb, "cache", self.chart, f"--values={file}", *words)
+        self.has_cluster_role |= bool(more.get("clusterRole"))
+        version = yaml.safe_load(Path(self.chart, "Chart.yaml").read_text())["version"]
+        is_old = version in ("0.3.0", "0.4.0", "0.5.0")
+        return self.start(verb, "cache", self.chart, f"--values={file}", *words, cluster_admin=is_old)
 
     def finish(self, process: subprocess.Popen[str]) -> str:
         """Wait for Helm, which must succeed without a crash of the reconciler. Returns its output."""
