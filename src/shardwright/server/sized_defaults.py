@@ -7,7 +7,7 @@ that were adopted, or deployed by an earlier version, still verify. A deploy set
 from __future__ import annotations
 
 from shardwright.engines.values import bytes_of
-from shardwright.model.servers import HostSettings, Settings
+from shardwright.model.servers import Settings
 from shardwright.server.replica_buffers import BACKLOG, OUTPUT_LIMITS, USUAL_LIMITS, limits_by_class, replica_limit
 from shardwright.spec.model import ClusterSpec, Product
 
@@ -49,11 +49,3 @@ def sized_defaults(spec: ClusterSpec) -> Settings:
     if is_redis and given.keys().isdisjoint((LAZY_FLUSH, "slave-lazy-flush")):
         defaults[LAZY_FLUSH] = "yes"
     return tuple(defaults.items())
-
-
-def sized_by_host(spec: ClusterSpec) -> tuple[HostSettings, ...]:
-    """See `Servers.by_host`."""
-    return tuple(
-        HostSettings(memory.host, (("maxmemory", str(memory.maxmemory)),), sized_defaults(spec.on_host(memory.host)))
-        for memory in spec.memories
-    )

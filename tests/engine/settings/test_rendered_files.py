@@ -30,7 +30,8 @@ from shardwright.modes.cluster import placement
 from shardwright.modes.sentinel import topology
 from shardwright.platforms.hosts.state.parse import parse
 from shardwright.platforms.hosts.state.preflight import unsupported_now
-from shardwright.server.sized_defaults import LAZY_FLUSH, SIZED_DEFAULTS
+from shardwright.server.file_defaults import FILE_DEFAULTS
+from shardwright.server.sized_defaults import LAZY_FLUSH
 from shardwright.spec.load import load
 
 pytestmark = pytest.mark.engine
@@ -140,7 +141,7 @@ def test_servers_and_sentinels_start_with_all_our_own_directives(host):
     with host.running(watched, "sentinel") as tried_by_sentinel:
         pass
 
-    renderable = {*in_template("node.conf.j2"), "loadmodule", "rdb-del-sync-files", *SIZED_DEFAULTS}
+    renderable = {*in_template("node.conf.j2"), "loadmodule", "rdb-del-sync-files", *FILE_DEFAULTS}
     renderable |= {*placement.OWN_DEFAULTS, *placement.LIVE_DEFAULTS, *topology.OWN_DEFAULTS}
     if host.product == "valkey":
         renderable.remove(LAZY_FLUSH)

@@ -106,6 +106,7 @@ data:
     cluster-allow-replica-migration no
     maxmemory 600mb
     save 3600 1 300 100 60 10000
+    latency-monitor-threshold 100
   pod.sh: |
     #!/bin/sh
     # What the kubelet runs in a pod: `start` as its command, `stop` before it ends, `live` and `ready` as probes.

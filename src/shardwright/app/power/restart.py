@@ -29,7 +29,7 @@ from shardwright.model.wording import count, listed
 from shardwright.modes.run_context import RunContext
 from shardwright.modes.settings.control.undo_leftovers import undo_steps
 from shardwright.ports import Supervisor
-from shardwright.server.sized_defaults import SIZED_DEFAULTS
+from shardwright.server.file_defaults import FILE_DEFAULTS
 
 REASON = "you asked for it"
 _PASSING = ("nodes-silent", "sentinels-unsettled")
@@ -120,7 +120,7 @@ def _belongs_to_restart(step: Step) -> bool:
 
 def _with_reason(start: StartState) -> StartState:
     """Defaults that the servers lack are left to a deploy, and hold up no restart."""
-    lines = {name: value for name, value in start.lines.items() if name not in SIZED_DEFAULTS}
+    lines = {name: value for name, value in start.lines.items() if name not in FILE_DEFAULTS}
     return replace(start, reason=REASON, lines=lines)
 
 

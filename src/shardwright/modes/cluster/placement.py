@@ -21,7 +21,7 @@ from shardwright.modes.cluster.topology import Shard, Topology
 from shardwright.modes.replication.vanished_hosts import inventory_addresses
 from shardwright.modes.settings.server_configuration import persistence_settings
 from shardwright.server.accounts import User
-from shardwright.server.sized_defaults import sized_by_host, sized_defaults
+from shardwright.server.file_defaults import file_defaults, sized_by_host
 from shardwright.spec.model import ClusterSpec, Product
 
 LIVE_DEFAULTS: Mapping[str, str] = MappingProxyType(
@@ -89,7 +89,7 @@ def place(spec: ClusterSpec, seats: Sequence[Seat]) -> Topology:
         inventory_addresses=inventory_addresses(spec),
         modules=spec.modules,
         bundled=spec.runs_bundled_engine,
-        defaults=sized_defaults(spec),
+        defaults=file_defaults(spec),
         by_host=sized_by_host(spec),
         forms_quickly=_guard_may_configure(spec),
     )

@@ -53,7 +53,7 @@ class Topology:
         forms_quickly: whether elections may be off while a new cluster forms. If the run ends then, the guard turns them
             on, so the login of replicas needs that right.
         modules: the modules of every server.
-        defaults: see `sized_defaults`.
+        defaults: see `file_defaults`.
         by_host: see `Servers`.
         bundled: whether the engine is the one that comes with shardwright.
         inventory_addresses: the addresses of all servers, if an inventory gave the hosts; otherwise None.

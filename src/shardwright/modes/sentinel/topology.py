@@ -19,7 +19,7 @@ from shardwright.model.server_modules import Module
 from shardwright.model.servers import HostSettings, Settings
 from shardwright.modes.replication.vanished_hosts import inventory_addresses
 from shardwright.modes.settings.server_configuration import persistence_settings
-from shardwright.server.sized_defaults import sized_by_host, sized_defaults
+from shardwright.server.file_defaults import file_defaults, sized_by_host
 from shardwright.spec.model import ClusterSpec, Product, SentinelSpec
 
 SENTINEL = "sentinel"
@@ -74,7 +74,7 @@ class Topology:
         proxies: the proxies that listen at the address of their server, so that a run can connect to them.
         proxied: whether there are proxies at all.
         serverless: the seats that have only a Sentinel, including those that leave.
-        defaults: see `sized_defaults`.
+        defaults: see `file_defaults`.
         by_host: see `Servers`.
         bundled: whether the engine is the one that comes with shardwright.
     """
@@ -180,7 +180,7 @@ def place(spec: ClusterSpec, seats: Sequence[Seat]) -> Topology:
         product=product.value,
         versions=spec.engine.version,
         bundled=spec.runs_bundled_engine,
-        defaults=sized_defaults(spec),
+        defaults=file_defaults(spec),
         by_host=sized_by_host(spec),
         modules=spec.modules,
         inventory_addresses=inventory_addresses(spec),

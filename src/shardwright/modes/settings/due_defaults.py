@@ -1,4 +1,4 @@
-"""Which of the `sized_defaults` running servers get live. The others wait for memory, or for a restart. Pure."""
+"""Which of the `file_defaults` running servers get live. The others wait for memory, or for a restart. Pure."""
 
 from __future__ import annotations
 

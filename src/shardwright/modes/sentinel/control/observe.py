@@ -25,16 +25,16 @@ from shardwright.modes.settings.control.read_clients import loads_with_clients
 from shardwright.modes.settings.restart_needs import ZONE
 from shardwright.ports import Answer, Command, Transport
 from shardwright.server.error_replies import silence_reason
+from shardwright.server.file_defaults import FILE_DEFAULTS
 from shardwright.server.last_save import ON_EXIT
 from shardwright.server.modules import LIST_MODULES, read_modules
 from shardwright.server.replies import Unreadable, printable
-from shardwright.server.sized_defaults import SIZED_DEFAULTS
 from shardwright.server.temporary_settings import undone_by_any_run
 
 ALWAYS = (
     *("maxmemory", "maxmemory-policy", "maxclients", "repl-diskless-sync-delay", "save", ON_EXIT),
     *("cluster-enabled", "dir", ANNOUNCED_IP, ANNOUNCED_PORT),
-    *SIZED_DEFAULTS,
+    *FILE_DEFAULTS,
     ZONE,
     *(row.name for row in undone_by_any_run(sharded=False)),
 )

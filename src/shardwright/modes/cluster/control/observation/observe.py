@@ -27,11 +27,11 @@ from shardwright.modes.settings.restart_needs import ZONE
 from shardwright.ports import Answer, ReplyError, Transport
 from shardwright.server.commands import LIST_FUNCTIONS
 from shardwright.server.error_replies import silence_reason
+from shardwright.server.file_defaults import FILE_DEFAULTS
 from shardwright.server.function_libraries import hashes, read_libraries
 from shardwright.server.last_save import ON_EXIT
 from shardwright.server.modules import LIST_MODULES, read_modules
 from shardwright.server.replies import Unreadable, printable
-from shardwright.server.sized_defaults import SIZED_DEFAULTS
 from shardwright.server.temporary_settings import undone_by_any_run
 
 ALWAYS = (
@@ -47,7 +47,7 @@ ALWAYS = (
     "cluster-databases",
     "dir",
     ON_EXIT,
-    *SIZED_DEFAULTS,
+    *FILE_DEFAULTS,
     ZONE,
     *(row.name for row in undone_by_any_run(sharded=True)),
 )
