@@ -15,6 +15,16 @@ CAUSES = (
     *("copies-repeat", "keys-hidden"),
 )
 """Codes that name a fault, and not only its effect. A fault may be the reason for those after it."""
+NOTES = (
+    *("memory-held", "memory-overhead", "keys-evicted", "command-slow", "server-busy", "disk-stalled"),
+    *("server-stalled", "save-stuck", "clock-skew", "cause-unchecked"),
+)
+"""Codes of the information that says why a server is slow or full."""
+
+
+def is_note(finding: Finding) -> bool:
+    """Whether the finding is such information."""
+    return finding.severity is Severity.INFO and finding.code in NOTES
 
 
 def causes_first(findings: Iterable[Finding]) -> tuple[Finding, ...]:

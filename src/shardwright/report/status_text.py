@@ -6,7 +6,7 @@ from dataclasses import replace
 
 from shardwright.model.report import Finding, MemberRow, Report, Severity, ShardRow
 from shardwright.model.wording import count, printable, size
-from shardwright.report.causes import CAUSES
+from shardwright.report.causes import CAUSES, NOTES
 from shardwright.report.columns import columns
 from shardwright.report.text import counts_text, of_severity
 
@@ -15,6 +15,8 @@ SHOWN = 5
 """Maximum number of findings that are listed for each code; the rest is counted."""
 ABOUT_DATA = ("shard-data", "keys-flushed")
 """Findings that are listed although they are no fault."""
+NEARLY_FULL = ("memory-full", "clients-full")
+"""Warnings that get advice, because an outage comes next."""
 
 
 def status_text(report: Report, width: int | None = None) -> str:
@@ -35,6 +37,9 @@ def status_text(report: Report, width: int | None = None) -> str:
         for code, found in _by_code(report, severity).items():
             lines += [f"{severity}: {f.message} [{code}]" for f in found[:SHOWN]]
             lines += [f"{severity}: and {len(found) - SHOWN} more [{code}]"] if len(found) > SHOWN else []
+    for code, found in _notes(report).items():
+        lines += [f"note: {f.message} [{code}]" for f in found[:SHOWN]]
+        lines += [f"note: and {len(found) - SHOWN} more [{code}]"] if len(found) > SHOWN else []
     lines += [f"data: {printable(f.message)} [{f.code}]" for f in report.findings if f.code in ABOUT_DATA]
     counts = counts_text(report, "server")
     counts += f"; {count(len(report.spares), 'spare')}" if report.spares else ""
@@ -44,9 +49,12 @@ def status_text(report: Report, width: int | None = None) -> str:
 
 def status_advice(report: Report, environment: str) -> str:
     """What to do about the first error and about each other cause, and where to read more. Empty if all is well."""
+    # These end no outage, so their advice comes last.
+    nearly_full = [found[0] for code, found in _by_code(report, Severity.WARNING).items() if code in NEARLY_FULL]
+    notes = [*nearly_full, *(found[0] for found in _notes(report).values() if found[0].hint)]
     if report.healthy:
         flushes = [finding for finding in report.findings if finding.code == "keys-flushed"]
-        return "".join(map(_advice, flushes[:1]))
+        return "".join(map(_advice, (*flushes[:1], *notes)))
     errors = [[f for f in found if f.hint] for found in _by_code(report, Severity.ERROR).values()]
     advised: list[Finding] = []
     for found in filter(None, errors):
@@ -55,7 +63,11 @@ def status_advice(report: Report, environment: str) -> str:
         elif not advised:
             advised.append(found[0])
     more = f"for details: shardwright verify {environment}\nsteps by symptom: shardwright explain incidents\n"
-    return "".join(map(_advice, advised)) + more
+    return "".join(map(_advice, (*advised, *notes))) + more
+
+
+def _notes(report: Report) -> dict[str, list[Finding]]:
+    return {code: found for code, found in _by_code(report, Severity.INFO).items() if code in NOTES}
 
 
 def _advice(finding: Finding) -> str:

@@ -27,6 +27,8 @@ FLUSH_FUNCTIONS: Command = ("FUNCTION", "FLUSH", "SYNC")
 """Deletes all functions, which also writes to the replication stream."""
 EMPTY_WRITE: Command = ("FUNCTION", "RESTORE", bytes.fromhex("0a005d9b5c400f7fa2da"), "APPEND")
 """A write that is replicated, needs no key, and changes nothing. It adds Redis 7.0's FUNCTION DUMP of no functions."""
+EMPTY_SCRIPT: Command = ("EVAL", "return 0", 0)
+"""Changes nothing. But the server can't know that, so it waits while writes are paused."""
 LIST_FUNCTIONS: Command = ("FUNCTION", "LIST", "WITHCODE")
 """Changes nothing. `server.function_libraries` parses the reply."""
 

@@ -10,12 +10,14 @@ from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 
 from shardwright.server.aof_rewrite import AofRewrite
+from shardwright.server.save_child import SaveChild
 
 INFO_SECTIONS = ("replication", "persistence", "keyspace", "memory", "clients", "stats", "commandstats")
 """The sections with these fields. A missing field counts as 0."""
 _KEYS = re.compile(r"keys=(\d{1,18})(?!\d)(?:,expires=(\d{1,18}))?", re.ASCII)
 _FIELD_TTLS = re.compile(r"(subexpiry|keys_with_volatile_items)=[1-9]")
 _CALLS = re.compile(r"calls=(\d{1,18})", re.ASCII)
+_GOOD = "min_slaves_good_slaves"
 _FLUSHES = ("cmdstat_flushall", "cmdstat_flushdb")
 _OVERHEADS = ("used_memory_startup", "mem_clients_normal", "mem_cluster_links")
 _IDLE = re.compile(r" idle=(\d{1,12}) flags=(\S+) ", re.ASCII)
@@ -62,6 +64,8 @@ class ServerLoad:
         paused: whether writes wait, as after CLIENT PAUSE. Only Valkey 8.1 and newer tell that.
         replicated: bytes that it has received from primaries since the start.
         rewrite: the new append-only file that it is writing, if any.
+        child: the process that saves for it, if any.
+        good_replicas: replicas within `min-replicas-max-lag`; None if it needs none to accept writes.
     """
 
     databases: Mapping[int, int] = field(default_factory=dict)
@@ -94,6 +98,8 @@ class ServerLoad:
     overhead: int = 0
     backlog_used: int = 0
     rewrite: AofRewrite | None = None
+    child: SaveChild | None = None
+    good_replicas: int | None = None
 
     @property
     def keys(self) -> int:
@@ -136,6 +142,8 @@ class ServerLoad:
             paused=info.get("paused_actions", "none") != "none",
             replicated=_number(info, "total_net_repl_input_bytes"),
             rewrite=AofRewrite.of(info),
+            child=SaveChild.of(info),
+            good_replicas=_number(info, _GOOD) if _GOOD in info else None,
         )
 
     def with_clients(self, client_list: Sequence[str]) -> ServerLoad:

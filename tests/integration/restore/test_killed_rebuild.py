@@ -14,6 +14,8 @@ from tests.kit.projects.environments import CANARY, client
 from tests.kit.projects.local_cluster import claimed
 from tests.kit.waiting import wait_for
 
+from shardwright.report.causes import NOTES
+
 pytestmark = [pytest.mark.engine, pytest.mark.timeout(900)]
 
 KEYS = {f"key-{n}": f"value-{n}" for n in range(600)}
@@ -55,7 +57,8 @@ def kill_rebuild(local, effect, nth=1):
 
 def follow_status(local):
     status = local.shardwright("status", ".")
-    assert status.err.count("what to do") == 1, status
+    advised_codes = re.findall(r"(?m)^what to do: .*\[(.*)\]$", status.err)
+    assert len([code for code in advised_codes if code not in NOTES]) == 1, status  # a busy machine may add notes
     line = advised("restore-unfinished", status.out + status.err, "shardwright").replace("DIRECTORY", "sets")
     done = local.shardwright(*line.split()[1:])
     assert done.proved, done

@@ -34,7 +34,7 @@ _NEEDED = frozenset({"auth", "ping", "role", "replconf"})
 """Commands that running servers must have, besides those that `read_details` sends."""
 _NEEDED_BY_SENTINELS = frozenset({"replicaof", "slaveof", "psync", "multi", "exec", "publish", "subscribe"})
 _UNUSED = ("-keys", "-flushdb", "-swapdb", "-debug", "-monitor", "-shutdown", "-save", "-slowlog")
-"""Commands that are often denied, and that shardwright does not send."""
+"""Commands that are often denied, and that shardwright does not need."""
 _EVERYTHING = "~* &* +@all"
 
 Entry = dict[str, object]

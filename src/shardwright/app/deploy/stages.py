@@ -383,6 +383,11 @@ class Deploy:
         return self.saved_plan is None
 
     @property
+    def names_causes(self) -> bool:
+        """Whether the proof says why servers are slow or full."""
+        return False
+
+    @property
     def restores(self) -> bool:
         """Whether the run fills shards from a backup."""
         return False
@@ -405,7 +410,7 @@ class Deploy:
             is_untried = any(finding.code == "restart-needed" for finding in result.report.findings)
             self._save_settings((VETTED,) if is_untried else None)
         save_moved_data(self.session, context, result)
-        prove(self.session, result, restored=self.restores, surveyed=bool(self.recoveries))
+        prove(self.session, result, restored=self.restores, surveyed=bool(self.recoveries), causes=self.names_causes)
 
     def _save_taken_settings(self, phase: Phase) -> None:
         """The plan of this phase had all consents, and a server now runs with its settings. So files may have them."""

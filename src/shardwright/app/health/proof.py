@@ -11,6 +11,7 @@ from shardwright.app.data_safety.files_aside import report_files_aside
 from shardwright.app.data_safety.missing_keys import with_missing_keys
 from shardwright.app.down_members import with_down_members
 from shardwright.app.health.silence_causes import with_silence_causes
+from shardwright.app.health.slow_or_full import with_causes, with_full_servers_explained
 from shardwright.app.health.unfinished_runs import with_unfinished_run_first
 from shardwright.app.session import Session
 from shardwright.model.report import Finding, Report, Severity
@@ -29,11 +30,14 @@ class _Proof:
     identities: Mapping[Seat, str]
 
 
-def prove(session: Session, result: RunResult, *, restored: bool = False, surveyed: bool = False) -> None:
+def prove(
+    session: Session, result: RunResult, *, restored: bool = False, surveyed: bool = False, causes: bool = False
+) -> None:
     """Keep the result of a verification as the session's proof, once the way of clients to the servers is checked, too.
 
     `restored`: whether the run has filled shards from a backup, so that earlier numbers of keys no longer count.
     `surveyed`: whether it had a reason to compare the copies, so that servers may keep files aside.
+    `causes`: whether to say why servers are slow or full.
     """
     findings = (*result.report.findings, *session.platform.client_findings(result.report, wait=True))
     if session.installed is not None:
@@ -42,6 +46,11 @@ def prove(session: Session, result: RunResult, *, restored: bool = False, survey
         findings += report_files_aside(session, marks=True)
     findings += tuple(_new_ca(session, result.report))
     report = with_missing_keys(session, replace(result.report, findings=findings), restored=restored, surveyed=surveyed)
+    if causes:
+        with session.context() as context:
+            report = with_causes(session, context, report)
+    else:
+        report = with_full_servers_explained(session, report)
     report = with_unfinished_run_first(with_silence_causes(session.platform, report))
     if session.down:
         report = with_down_members(report)

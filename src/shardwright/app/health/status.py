@@ -8,6 +8,7 @@ from dataclasses import replace
 from shardwright.app.data_safety.missing_keys import with_missing_keys
 from shardwright.app.data_safety.unfinished_restore import closed, keeps_clients_out, locked_out, unfinished_findings
 from shardwright.app.health.silence_causes import with_silence_causes
+from shardwright.app.health.slow_or_full import with_causes
 from shardwright.app.health.unfinished_runs import with_possible_rebuild, with_unfinished_run_first
 from shardwright.app.session import Session
 from shardwright.errors import ObservationError
@@ -38,7 +39,7 @@ def _look_with_any_password(session: Session) -> Report:
 
 def _look(session: Session) -> Report:
     with session.context() as context:
-        report = session.mode.status(context)
+        report = with_causes(session, context, session.mode.status(context), pauses=True)
         restoring = unfinished_findings(session, context.transport) if _any_answers(report) else ()
     report = replace(report, findings=(*restoring, *session.platform.findings(), *causes_first(report.findings)))
     if not all(shard.primary is not None and shard.primary.role == "primary" for shard in report.shards):

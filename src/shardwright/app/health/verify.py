@@ -41,7 +41,7 @@ def verify(session: Session) -> None:
         findings += tuple(unmanaged_findings(session, context.transport))
         # An import that continues would take the canary keys for writes of clients.
         writes = not any(finding.code == "import-unfinished" for finding in findings)
-        prove(session, session.mode.verify(context, writes=writes, extra_findings=findings))
+        prove(session, session.mode.verify(context, writes=writes, extra_findings=findings), causes=True)
 
 
 def drift(session: Session) -> None:

@@ -12,8 +12,10 @@ from shardwright.model.option_words import Wording
 from shardwright.model.report import Finding, Severity
 from shardwright.model.wording import count, listed
 from shardwright.platforms.kubernetes.control.records.reconciler_status import ReconcilePhase
+from shardwright.report.causes import is_note
 
 NAMED_ERRORS = 5
+NAMED_NOTES = 20
 RISKS = ("host-loss-fatal", "rack-loss-fatal", "zone-loss-fatal", "no-failover", "writes-without-replica")
 """A report only notes these if no deploy can help. But nobody reads it here, and a lost node may be the cause."""
 
@@ -52,6 +54,12 @@ class Ending:
 
 def ending_of(deployed: Deployed, version: str) -> Ending:
     """The ending of a deploy that ran to its proof."""
+    ending = _verdict(deployed, version)
+    notes = lines_of(filter(is_note, deployed.report.findings))
+    return replace(ending, fields={**ending.fields, "notes": "\n".join(notes[:NAMED_NOTES])})
+
+
+def _verdict(deployed: Deployed, version: str) -> Ending:
     report = deployed.report
     warnings = tuple(filter(_warns, report.findings))
     if errors := [finding for finding in report.findings if finding.severity is Severity.ERROR]:

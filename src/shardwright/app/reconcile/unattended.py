@@ -96,6 +96,10 @@ class _UnattendedDeploy(Deploy):
     look_again: Callable[[float], object]
     repairs: Repairs
 
+    @property
+    def names_causes(self) -> bool:
+        return True
+
     def inspect(self) -> None:
         refuse_empty_start(self.api, self.volumes, self.session)
         try:

@@ -37,7 +37,16 @@ def _refused_writes(seat: Seat, primary: ObservedServer) -> Iterator[Finding]:
         text = f"{seat} refuses writes with NOREPLICAS: it has {count(linked, 'replica')}, and needs {needed}"
         hint = FENCE_HINT if needed >= FENCED else "bring its replicas back, or lower min-replicas-to-write"
         yield Finding("writes-refused", Severity.ERROR, seat.name, text, hint)
-    if primary.load.paused:
-        text = f"{seat} is paused, so writes are blocked"
-        hint = f"a failover pauses it briefly. If it persists: shardwright cli {ENVIRONMENT} {seat} CLIENT UNPAUSE"
+    elif (good := primary.load.good_replicas) is not None and good < needed:
+        text = f"{seat} refuses writes with NOREPLICAS: {good} of its replicas answer in time, and it needs {needed}"
+        hint = "check the hosts and the network of its replicas, or raise min-replicas-max-lag"
         yield Finding("writes-refused", Severity.ERROR, seat.name, text, hint)
+    if primary.load.paused:
+        yield paused_finding(seat)
+
+
+def paused_finding(seat: Seat) -> Finding:
+    """The error for a primary whose writes are paused."""
+    text = f"{seat} is paused, so writes are blocked"
+    hint = f"a failover pauses it briefly. If it persists: shardwright cli {ENVIRONMENT} {seat} CLIENT UNPAUSE"
+    return Finding("writes-refused", Severity.ERROR, seat.name, text, hint)

@@ -7,6 +7,7 @@ from collections.abc import Iterable, Mapping, Sequence
 
 from shardwright.errors import ObservationError
 from shardwright.model.option_words import ENVIRONMENT, FIREWALL
+from shardwright.model.process import seat_name
 from shardwright.model.seat import Seat
 from shardwright.model.wire import Silence
 from shardwright.model.wording import count
@@ -37,20 +38,23 @@ def remedy(silence: Silence | None) -> str:
     if silence and silence.reason == "busy":
         return _end_script(silence)
     if silence and silence.reason == "clients-full":
-        return too_many_clients(silence.port)
+        return too_many_clients(silence.seat, silence.port)
     if silence and silence.dropped:
         start = f"if it does not run,  shardwright deploy {ENVIRONMENT}  starts it"
-        return f"{start}. Otherwise {too_many_clients(silence.port)}"
+        return f"{start}. Otherwise {too_many_clients(silence.seat, silence.port)}"
     return _WAYS.get(
         silence.reason if silence else "", f"see its log and its host; then: shardwright deploy {ENVIRONMENT}"
     )
 
 
-def too_many_clients(port: int) -> str:
+def too_many_clients(seat: Seat, port: int) -> str:
     """What to do about a server at `maxclients`. No command helps, because none can be sent to it."""
+    more = "If all are needed, then raise maxclients in cluster.yml, and deploy"
+    if seat_name(seat) != seat.name:
+        more = "No setting raises the limit of a Sentinel, so let each client process share one connection to it"
     return (
         f"it is at maxclients. On its host,  ss -Htn sport = :{port or 'PORT'}  lists the clients: stop the one that "
-        "holds the most connections. If all are needed, then raise maxclients in cluster.yml, and deploy"
+        f"holds the most connections. {more}"
     )
 
 

@@ -11,10 +11,13 @@ from shardwright.model.seat import Seat
 from shardwright.modes.replication.observed_server import ObservedServer
 from shardwright.modes.replication.silence_remedies import too_many_clients
 from shardwright.modes.settings.wanted import Wanted
-from shardwright.server.limits import MAXCLIENTS, NEARLY, memory_limit
+from shardwright.server.limits import MAXCLIENTS, NEARLY, evictable_keys, memory_limit
 
 POLICY = "maxmemory-policy"
 KEEPS_ALL = "noeviction"
+MORE_MEMORY = (
+    "raise maxmemory in cluster.yml and deploy (it is set live), add shards, or delete keys; a restart frees nothing"
+)
 RESERVED_FILES = 32
 """Open files that a server keeps for itself."""
 
@@ -28,20 +31,20 @@ def client_limits(wanted: Wanted, servers: Mapping[Seat, ObservedServer]) -> Ite
         if not found.isdecimal():
             continue
         limit = int(found)
-        yield from _crowded(seat, server, limit)
+        yield from crowded(seat, server.port, server.load.clients + (server.load.replicas or 0), limit)
         if limit < least:
             yield _lowered(seat, limit, least, Severity.ERROR if chosen else Severity.WARNING)
 
 
-def _crowded(seat: Seat, server: ObservedServer, limit: int) -> Iterator[Finding]:
-    clients = server.load.clients + (server.load.replicas or 0)
+def crowded(seat: Seat, port: int, clients: int, limit: int) -> Iterator[Finding]:
+    """Report a server or Sentinel whose connections are at their limit, or nearly so."""
     if clients < limit * NEARLY:
         return
     is_full = clients >= limit
     effect = "refuses new ones" if is_full else "will soon refuse new ones"
     message = f"{seat} has {clients:,} connections of the {limit:,} that maxclients allows, and {effect}"
     severity = Severity.ERROR if is_full else Severity.WARNING
-    yield Finding("clients-full", severity, seat.name, message, too_many_clients(server.port))
+    yield Finding("clients-full", severity, seat.name, message, too_many_clients(seat, port))
 
 
 def _lowered(seat: Seat, limit: int, least: int, severity: Severity) -> Finding:
@@ -67,11 +70,12 @@ def _is_file_limit(files: int, needed: int) -> bool:
 
 
 def full_memory(seat: Seat, primary: ObservedServer) -> Iterator[Finding]:
-    """Report a primary that evicts no keys, and is full or nearly so. Replicas do not enforce the limit."""
+    """Report a primary that can evict no key, and is full or nearly so. Replicas do not enforce the limit."""
     limit, used = memory_limit(primary.settings), primary.load.memory
-    if not limit or primary.settings.get(POLICY) != KEEPS_ALL or used < limit * NEARLY:
+    if not limit or used < limit * NEARLY or evictable_keys(primary.settings, primary.load.keys, primary.load.expiring):
         return
+    policy = primary.settings.get(POLICY, KEEPS_ALL)
+    evicts = "evicts no keys" if policy == KEEPS_ALL else "has no key that it may evict"
     does = "refuses writes with OOM" if used >= limit else "will soon refuse writes with OOM"
-    message = f"{seat} uses {used:,} of {limit:,} bytes of maxmemory, evicts no keys ({KEEPS_ALL}) and {does}"
-    hint = "raise maxmemory in cluster.yml and deploy (it is set live), add shards, or delete keys; a restart frees nothing"
-    yield Finding("memory-full", Severity.ERROR if used >= limit else Severity.WARNING, seat.name, message, hint)
+    message = f"{seat} uses {used:,} of {limit:,} bytes of maxmemory, {evicts} ({policy}) and {does}"
+    yield Finding("memory-full", Severity.ERROR if used >= limit else Severity.WARNING, seat.name, message, MORE_MEMORY)

@@ -21,9 +21,9 @@ def memory(topology: Topology, state: ClusterState) -> Iterator[Finding]:
     limited = {e.name: node for e, node in state.nodes.items() if memory_limit(node.view.settings)}
     for name, node in limited.items():
         policy = node.view.settings.get(POLICY, "")
-        if policy == KEEPS_ALL and node.role is Role.PRIMARY:
+        if node.role is Role.PRIMARY:
             yield from full_memory(node.seat, node.view)
-        elif policy not in ("", KEEPS_ALL) and not chosen:
+        if policy not in ("", KEEPS_ALL) and not chosen:
             message = (
                 f"{name} evicts keys when its memory is full ({POLICY} {policy}), but cluster.yml does not ask for that"
             )

@@ -18,6 +18,7 @@ from shardwright.model.servers import Settings
 from shardwright.model.wire import Silence
 from shardwright.model.wording import duration, size
 from shardwright.modes.replication.control.save_files import WaitContext
+from shardwright.modes.replication.control.stuck_children import stuck_child_hazards
 from shardwright.modes.replication.observed_server import ObservedServer
 from shardwright.modes.replication.rates import COPIED_BYTES
 from shardwright.modes.replication.resync import RESERVE, resync
@@ -61,12 +62,18 @@ def by_shard(views: Mapping[Seat, ObservedServer], data_of: Callable[[Seat], Has
 def buffer_hazards(
     restarted: Collection[Seat], shards: Sequence[Shard], settings: Settings, context: WaitContext
 ) -> Iterator[Hazard]:
-    """A hazard for each shard whose full copy would be cut off. The servers get `settings` before they restart."""
-    at_risk = {}
+    """A hazard for each shard whose full copy would not start, or be cut off. Servers get `settings` before a restart."""
+    at_risk, sources = {}, {}
     for shard in shards:
         primary = next((seat for seat, view in shard.items() if view.load.replicas is not None), None)
-        if primary is not None and _copy_seconds(shard) >= SHORT_COPY and _needs_copy(shard, restarted):
+        if primary is None:
+            continue
+        if _copy_seconds(shard) >= SHORT_COPY and _needs_copy(shard, restarted):
             at_risk[primary] = shard
+        # A restart of the primary alone ends its child, and a replica without a link has nothing to lose.
+        if any(seat in restarted and seat != primary and view.primary_link_up for seat, view in shard.items()):
+            sources[primary] = shard[primary]
+    yield from stuck_child_hazards(sources, context)
     for primary, rate in _write_rates(at_risk, context).items():
         shard = at_risk[primary]
         seconds = _copy_seconds(shard)

@@ -13,6 +13,7 @@ from shardwright.model.wording import size
 from shardwright.modes.replication.observed_server import ObservedServer
 from shardwright.ports import Supervisor
 from shardwright.server.limits import disk_hint
+from shardwright.server.save_child import end_child
 
 ASKED = 6
 """Servers whose hosts are asked, one after the other."""
@@ -23,11 +24,15 @@ LOOK_CLOSER = "check the logs and disks (df -h) of the servers named above; then
 
 
 def disk_cause(servers: Mapping[Seat, ObservedServer], supervisor: Supervisor | None) -> tuple[str, str, str] | None:
-    """The code, the cause and the hint, if a server can't write or a replica has no room; else None."""
+    """The code, the cause and the hint, if a server can't write, its child hangs, or a replica has no room; else None."""
     for seat, server in servers.items():
         if server.failing:
             words = f"{seat} can't write to its disk ({', '.join(server.failing)})"
             return "persistence-failing", words, disk_hint(server.failing)
+    for seat, server in servers.items():
+        is_awaited = server.load.attached > (server.load.replicas or 0)
+        if is_awaited and server.load.child is not None and server.load.child.is_stuck:
+            return "save-stuck", f"{seat} {server.load.child}", end_child(server.pid)
     if supervisor is None:
         return None
     data = max((server.load.dataset for server in servers.values()), default=0)

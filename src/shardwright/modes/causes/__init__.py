@@ -1,0 +1,1 @@
+"""Why servers are slow or full, in any mode. `rules` is the table."""

@@ -1,0 +1,1 @@
+"""Reads from servers what the rules need."""
