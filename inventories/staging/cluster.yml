@@ -48,7 +48,7 @@ settings: # directives of the server, checked against what this engine and versi
 persistence:
   aof: true
   fsync: everysec # always, everysec, "no"
-  save: ["3600 1", "300 100", "60 10000"] # seconds, changes; [] for none
+  save: ["3600 1"] # seconds, changes; [] for none
 
 # mounts: # mounted on every host before the servers start
 #   - source: nfs1.example.net:/export/{host} # {host} is the host's name: no two hosts may share data

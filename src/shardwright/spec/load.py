@@ -198,7 +198,7 @@ def _spec(made: Draft, secrets: Mapping[str, Secret], named: tuple[UserSpec, ...
         hosts=tuple(_host(made, index, host) for index, host in made.hosts),
         bus_offset=at["bus_offset"],
         settings=tuple(sorted((name.lower(), value) for name, value in at["settings"].items())),
-        persistence=Persistence(kept.aof, str(kept.fsync), tuple(kept.save)),
+        persistence=Persistence(kept.aof, str(kept.fsync), kept.save_points),
         mounts=storage.mounts_of(made),
         backups=storage.backups_of(made),
         backup=storage.schedule_of(made),

@@ -105,7 +105,7 @@ data:
     appendonly yes
     cluster-allow-replica-migration no
     maxmemory 600mb
-    save 3600 1 300 100 60 10000
+    save 3600 1
     latency-monitor-threshold 100
   pod.sh: |
     #!/bin/sh

@@ -17,6 +17,20 @@ RESERVED = sorted(name for name in KNOWN | set(OWNED) if owner(name))
 CONTRADICTIONS = {"appendonly": "no", "appendfsync": "no", "save": "60 1"}
 
 
+@pytest.mark.parametrize(
+    ("text", "seconds"),
+    [
+        ("", [3600]),
+        ("persistence: {aof: false}", [3600, 300, 60]),
+        ("settings: {appendonly: no}", [3600, 300, 60]),
+        ("settings: {appendonly: no, save: 3600 1}", [3600]),
+        ("persistence: {save: [60 1]}", [60]),
+    ],
+)
+def test_snapshots_are_hourly_only_by_default_and_beside_an_append_only_file(text, seconds):
+    assert [point[0] for point in loads(SINGLE + text)[0].persistence.save] == seconds
+
+
 def refusal(text):
     with pytest.raises(SpecError) as caught:
         loads(text)

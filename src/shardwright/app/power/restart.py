@@ -30,6 +30,7 @@ from shardwright.modes.run_context import RunContext
 from shardwright.modes.settings.control.undo_leftovers import undo_steps
 from shardwright.ports import Supervisor
 from shardwright.server.file_defaults import FILE_DEFAULTS
+from shardwright.spec.model import HOURLY_SAVE
 
 REASON = "you asked for it"
 _PASSING = ("nodes-silent", "sentinels-unsettled")
@@ -104,7 +105,12 @@ class _Planned:
 def _plan(session: Session, context: RunContext) -> _Planned:
     seen = session.mode.preview_plan(context)
     repairs = undo_steps(session.mode.servers, context.transport, sharded=session.environment.spec.mode.sharded)
-    if others := [step for step in seen.made.steps if step not in repairs and not _belongs_to_restart(step)]:
+    steps = [*seen.made.steps]
+    persistence = session.environment.spec.persistence
+    if persistence.aof and persistence.save == HOURLY_SAVE:
+        # Servers may have the save points of an earlier release. The user has edited nothing, so the restart sets them.
+        steps = [step for step in steps if not (isinstance(step, Configure) and step.setting == "save")]
+    if others := [step for step in steps if step not in repairs and not _belongs_to_restart(step)]:
         more = count(len(others), "other step")
         text = f"the servers differ from cluster.yml, so a restart would take {more}, such as: {others[0]}"
         raise PlanError("changes-pending", text, hint=f"shardwright deploy {ENVIRONMENT}  first; then restart")

@@ -25,6 +25,8 @@ from shardwright.server.running_settings import ServerFacts
 from shardwright.server.settings_diff import differing_settings, is_live
 from shardwright.server.temporary_settings import COPY_ON_REQUEST, FENCE, FENCED, STOPPING
 
+_FEWER_SNAPSHOTS = ("3600 1 300 100 60 10000", "3600 1")
+"""The default of earlier releases, and today's. Their servers stay healthy until the next deploy."""
 _RESTART = "run a deploy: it restarts servers if that is safe"
 
 
@@ -164,6 +166,9 @@ def _settings(wanted: Wanted, seat: Seat, server: ObservedServer) -> Iterator[Fi
         elif name == FENCE.name and found.isdigit() and int(found) >= FENCED:
             message = f"{subject} runs with {name} {found}: the cut-over of an import has fenced it"
             yield Finding("setting-differs", Severity.ERROR, subject, message, FENCE_HINT)
+        elif name == "save" and (found, value) == _FEWER_SNAPSHOTS and server.aof_enabled:
+            message = f"{subject} takes more snapshots than wanted: it runs with save {found}, wanted {value}"
+            yield Finding("setting-differs", Severity.WARNING, subject, message, "run the deploy: it sets it live")
         elif seat in wanted.left_out:
             message = f"{subject} runs with {name} {found}, wanted {value}; its host is left out of this run"
             hint = "run the deploy for all hosts: a setting is only changed together with its configuration file"

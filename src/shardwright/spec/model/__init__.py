@@ -173,6 +173,12 @@ class HostSpec:
         return ((self.zone, self.rack, self.name),) * len(self.ports)
 
 
+ENGINE_SAVE = ((3600, 1), (300, 100), (60, 10_000))
+"""The engines' own save points, and the default without an append-only file."""
+HOURLY_SAVE = ((3600, 1),)
+"""The default beside an append-only file. A start loads no snapshot then, but each one writes all data."""
+
+
 @dataclass(frozen=True, slots=True)
 class Persistence:
     """What survives a restart.
@@ -182,7 +188,7 @@ class Persistence:
 
     aof: bool = True
     fsync: str = "everysec"
-    save: tuple[tuple[int, int], ...] = ((3600, 1), (300, 100), (60, 10_000))
+    save: tuple[tuple[int, int], ...] = HOURLY_SAVE
 
 
 @dataclass(frozen=True, slots=True)

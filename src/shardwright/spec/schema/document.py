@@ -14,6 +14,8 @@ from pydantic import AfterValidator, BeforeValidator, Field, InstanceOf, model_v
 from shardwright.model.secret import Secret
 from shardwright.spec.inventory import Tool
 from shardwright.spec.model import (
+    ENGINE_SAVE,
+    HOURLY_SAVE,
     Access,
     Domain,
     Mode,
@@ -165,8 +167,13 @@ class PersistenceSection(Section):
     aof: bool = Field(default=True, description="whether an append-only file is written")
     fsync: Annotated[str, AfterValidator(word(Fsync))] = Field(default="everysec", description="always, everysec or no")
     save: list[Annotated[tuple[int, int], BeforeValidator(single_values.save)]] = Field(
-        default=[(3600, 1), (300, 100), (60, 10_000)], description='items "SECONDS CHANGES"'
+        default=[*HOURLY_SAVE], description='items "SECONDS CHANGES"; without aof, the default is that of the engine'
     )
+
+    @property
+    def save_points(self) -> tuple[tuple[int, int], ...]:
+        """`save`, or the default that suits `aof`."""
+        return tuple(self.save) if self.aof or "save" in self.model_fields_set else ENGINE_SAVE
 
 
 class PathsSection(Section):
