@@ -121,7 +121,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.cluster }}: {{ $labels.instance }} uses {{ $value | humanizePercentage }} of maxmemory"
-          action: raise maxmemory, or add shards
+          action: shardwright status
 
       - alert: RedisNotSaving
         expr: redis_rdb_last_bgsave_status == 0 or redis_aof_last_write_status == 0
@@ -130,6 +130,79 @@ groups:
         annotations:
           summary: "{{ $labels.cluster }}: the server behind {{ $labels.instance }} can't write its data to disk"
           action: look at its log and its disk
+
+      # Under any policy. Writes that wait in a pause are not counted.
+      - alert: RedisRefusesWrites
+        expr: >-
+          sum without (err) (increase(redis_errors_total{err=~"OOM|MISCONF|NOREPLICAS"}[2m])) > 0
+        for: 3m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.cluster }}: {{ $labels.instance }} refuses writes"
+          action: shardwright status
+
+      # The next six warn while clients are still served.
+      - alert: RedisMemoryHeld
+        expr: >-
+          (redis_mem_clients_normal + redis_memory_used_scripts_bytes) / (redis_memory_max_bytes > 0) > 0.25
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.cluster }}: {{ $labels.instance }} uses over a quarter of maxmemory for clients and scripts"
+          action: shardwright status
+
+      # If the exporter does not report the limit, this assumes the default of 10,000.
+      - alert: RedisClientsNearLimit
+        expr: >-
+          redis_connected_clients / redis_max_clients > 0.9
+          or (redis_connected_clients > 9000 <= 10000 unless redis_max_clients)
+          or increase(redis_rejected_connections_total[5m]) > 0
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.cluster }}: {{ $labels.instance }} is at or near maxclients"
+          action: shardwright status
+
+      # The append-only file grows until the disk is full.
+      - alert: RedisRewriteFails
+        expr: >-
+          redis_aof_last_bgrewrite_status == 0 and redis_aof_enabled == 1
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.cluster }}: {{ $labels.instance }} can't rewrite its append-only file"
+          action: shardwright status
+
+      # It allows 5 minutes, and a second for each 10 MB.
+      - alert: RedisSaveStuck
+        expr: >-
+          redis_rdb_current_bgsave_duration_sec > 300 + redis_memory_used_bytes / 1e7
+          or redis_aof_current_rewrite_duration_sec > 300 + redis_memory_used_bytes / 1e7
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.cluster }}: {{ $labels.instance }} has been saving for {{ $value | humanizeDuration }}"
+          action: shardwright status
+
+      - alert: RedisStalls
+        expr: >-
+          max without (event_name) (redis_latency_spike_duration_seconds >= 0.5 and time() - redis_latency_spike_last < 240)
+          or increase(redis_aof_delayed_fsync[4m]) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.cluster }}: {{ $labels.instance }} keeps waiting for slow commands or its disk"
+          action: shardwright status
+
+      # The time of a script also counts for its commands, so this takes the largest, not the sum.
+      - alert: RedisBusy
+        expr: >-
+          max without (cmd) (rate(redis_commands_duration_seconds_total[3m])) > 0.5
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.cluster }}: {{ $labels.instance }} spends over half of its time in one kind of command"
+          action: shardwright status
 
       # These two need the metrics of `shardwright backup schedule --metrics FILE`.
       - alert: RedisBackupTooOld

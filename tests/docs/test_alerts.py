@@ -9,6 +9,7 @@ from pathlib import Path
 import pytest
 from tests.docs.pages import ROOT
 from tests.kit.monitoring.alerts import (
+    CAUSES,
     FAULTS,
     require_alerts,
 )
@@ -27,8 +28,8 @@ def test_faults_of_pods_fire_as_their_file_says() -> None:
 def test_each_rule_has_a_fault_that_fires_it() -> None:
     text = RULES.read_text("utf-8")
     rules = {line.split(": ")[1] for line in text.splitlines() if "- alert: " in line}
-    assert rules == set().union(*(fired for _, fired in FAULTS.values()))
+    assert rules == set().union(*(fired for _, fired in (FAULTS | CAUSES).values()))
 
 
 def test_faults_fire_the_right_alerts_and_no_others(tmp_path: Path) -> None:
-    require_alerts(tmp_path, [RULES], FAULTS)
+    require_alerts(tmp_path, [RULES], FAULTS | CAUSES)

@@ -14,6 +14,7 @@ import signal
 import socket
 import subprocess
 import threading
+import time
 from contextlib import ExitStack, contextmanager, suppress
 from pathlib import Path
 
@@ -23,6 +24,7 @@ from tests.kit.hints.advice import advised
 from tests.kit.hints.incidents import on_page
 from tests.kit.hints.typed_lines import prints, succeeds
 from tests.kit.loopback.servers import Server, bundled_binary
+from tests.kit.monitoring.prometheus import prometheus
 from tests.kit.ports import block
 from tests.kit.projects.environments import CANARY
 from tests.kit.projects.local_cluster import claimed
@@ -196,6 +198,37 @@ def test_scripts_fill_the_memory(single):
     assert flush == on_page("Out of memory", "SCRIPT FLUSH", single.own)
     succeeds(flush, single.local)
     wait_for(lambda: not single.refuses_writes())
+
+
+@long
+def test_a_real_prometheus_sees_the_causes(single, tmp_path):
+    if not all(map(shutil.which, ("prometheus", "prometheus-redis-exporter"))):
+        pytest.skip("Prometheus or the exporter is not installed")
+    address, files = f"127.0.0.1:{single.local.ports[1]}", tmp_path / "monitoring"
+    (files / "targets").mkdir(parents=True)
+    (files / "targets/cache.json").write_text(json.dumps([{"targets": [address], "labels": {"cluster": "cache"}}]))
+    shutil.copy(Path(__file__).parents[2] / "docs/prometheus/alerts.yml", files)
+    single.limit("noeviction")
+    single.client.set("k", "v" * 1000)
+    shutil.rmtree(single.server.directory / "appendonlydir")
+    (single.server.directory / "appendonlydir").touch()
+    with pytest.raises(redis.ResponseError):
+        single.client.bgrewriteaof()
+    with ExitStack() as stack:
+        words = ["prometheus-redis-exporter", f"-redis.addr=127.0.0.1:{single.port}", f"-web.listen-address={address}"]
+        exporter = stack.enter_context(subprocess.Popen(words, env=os.environ | {"REDIS_PASSWORD": CANARY}))
+        stack.callback(exporter.kill)
+        source = stack.enter_context(prometheus(tmp_path / "prometheus", files))
+        stack.enter_context(deaf_client(single.port, "GET k\r\n" * 90_000))
+
+        def pending():
+            single.refuses_writes()
+            single.client.execute_command("DEBUG", "SLEEP", 0.6)
+            time.sleep(0.1)  # leaves the exporter time for its commands
+            return {row["metric"]["alertname"] for row in source.ask("query", {"query": "ALERTS"})["result"]}
+
+        wanted = {"RedisRefusesWrites", "RedisMemoryHeld", "RedisRewriteFails", "RedisStalls", "RedisBusy"}
+        wait_for(lambda: pending() >= wanted, limit=400)
 
 
 @long

@@ -15,8 +15,8 @@ from shardwright.platforms.kubernetes.control.records.reconciler_status import R
 
 SHARDS = {"cache": ("shard-1", "shard-2", "shard-3"), "other": ("shard-1", "shard-2", "shard-3"), "ha": ("main",)}
 """Two clusters and a deployment with Sentinels in one Prometheus. Each shard has a primary and a replica."""
-Series = dict[str, float | None]
-"""None: Prometheus has it for the first three minutes only."""
+Series = dict[str, float | str | None]
+"""None: Prometheus has it for the first three minutes only. ``0+5``: it grows by 5 each minute."""
 
 
 def sample(name: str, instance: str, cluster: str, shard: str = "", **more: str) -> str:
@@ -134,6 +134,33 @@ FAULTS: dict[str, tuple[Series, set[str]]] = {
     "reconciler-gone": (healthy() | dict.fromkeys(reconciler()), {"RedisReconcilerAbsent"}),
     "paused-with-member-down": (healthy() | reconciler(ReconcilePhase.PAUSED, down=1), {"RedisMembersDown"}),
 }
+
+
+def reporting(labels: dict[str, str] | None = None, **values: float | str) -> Series:
+    """The healthy series, and these of one primary."""
+    at = "cache-shard-2-0", "cache", "shard-2"
+    return healthy() | {sample(f"redis_{name}", *at, **labels or {}): value for name, value in values.items()}
+
+
+SPIKE = {"event_name": "command"}
+CAUSES: dict[str, tuple[Series, set[str]]] = {
+    "writes-refused": (reporting({"err": "OOM"}, errors_total="0+5"), {"RedisRefusesWrites"}),
+    "writes-once-refused": (reporting({"err": "OOM"}, errors_total=5), set()),
+    "redirects": (reporting({"err": "MOVED"}, errors_total="0+5"), set()),
+    "stuck-client": (reporting(mem_clients_normal=30, memory_used_scripts_bytes=0), {"RedisMemoryHeld"}),
+    "leak": (reporting(connected_clients=9700), {"RedisClientsNearLimit"}),
+    "leak-with-low-limit": (reporting(connected_clients=95, max_clients=100), {"RedisClientsNearLimit"}),
+    "high-limit": (reporting(connected_clients=9700, max_clients=50_000), set()),
+    "clients-rejected": (reporting(rejected_connections_total="0+1"), {"RedisClientsNearLimit"}),
+    "rewrite-dies": (reporting(aof_last_bgrewrite_status=0, aof_enabled=1), {"RedisRewriteFails"}),
+    "save-hangs": (reporting(rdb_current_bgsave_duration_sec="0+60"), {"RedisSaveStuck"}),
+    "rewrite-hangs": (reporting(aof_current_rewrite_duration_sec="0+60"), {"RedisSaveStuck"}),
+    "slow-disk": (reporting(aof_delayed_fsync="0+1"), {"RedisStalls"}),
+    "stalls": (reporting(SPIKE, latency_spike_duration_seconds=1, latency_spike_last="0+60"), {"RedisStalls"}),
+    "one-stall": (reporting(SPIKE, latency_spike_duration_seconds=1, latency_spike_last=0), set()),
+    "keys-in-a-loop": (reporting({"cmd": "keys"}, commands_duration_seconds_total="0+50"), {"RedisBusy"}),
+}
+"""Slow or full servers. Unlike `FAULTS`, they do not change the health that the dashboard shows."""
 
 
 def in_namespace(name: str, series: Series) -> Series:
