@@ -9,6 +9,8 @@ from pathlib import Path
 from tests.kit.projects.environments import ROOT
 
 EXPORTER = Path("/usr/bin/prometheus-redis-exporter")
+AFTER_EVENTS = {"redis_errors_total", "redis_latency_spike_duration_seconds", "redis_latency_spike_last"}
+OF_NEWER_EXPORTERS = {"redis_max_clients", "redis_evicted_clients_total", "redis_mem_cluster_links_bytes"}
 
 
 def scrape(port: int, address: str = "127.0.0.1") -> dict[str, float]:
@@ -20,8 +22,9 @@ def scrape(port: int, address: str = "127.0.0.1") -> dict[str, float]:
 
 
 def alert_metrics() -> set[str]:
-    """The metrics of exporters that the alert rules use."""
-    return {*re.findall(r"\bredis_\w+", (ROOT / "docs/prometheus/alerts.yml").read_text("utf-8"))}
+    """The metrics of exporters that the alert rules use, without those that a page may lack."""
+    names = {*re.findall(r"\bredis_\w+", (ROOT / "docs/prometheus/alerts.yml").read_text("utf-8"))}
+    return names - AFTER_EVENTS - OF_NEWER_EXPORTERS
 
 
 def labels(page: dict[str, float], name: str) -> dict[str, str]:
