@@ -20,6 +20,7 @@ from pathlib import Path
 
 import pytest
 import redis
+from tests.kit.failures.bad_clients import deaf_client, run_slow_script
 from tests.kit.hints.advice import advised
 from tests.kit.hints.incidents import on_page
 from tests.kit.hints.typed_lines import prints, succeeds
@@ -84,15 +85,6 @@ def single(request, tmp_path):
 
 
 @contextmanager
-def deaf_client(port, commands):
-    """Sends commands, and reads no reply. Yields its address."""
-    with socket.create_connection(("127.0.0.1", port), timeout=60) as stream:
-        stream.sendall(b"".join(redis.Connection().pack_command("AUTH", CANARY)))
-        stream.sendall(f"CLIENT SETNAME deaf\r\n{commands}\r\n".encode())
-        yield f"127.0.0.1:{stream.getsockname()[1]}"
-
-
-@contextmanager
 def benchmark(port, *command):
     program = bundled_binary().with_name("valkey-benchmark")
     words = [program, "-h", "127.0.0.1", "-p", str(port), "-a", CANARY, "-c", "4", "-n", "1000000000", *command]
@@ -124,10 +116,7 @@ def test_a_monitor_that_stops_reading_empties_a_cache(single):
 
 
 def test_a_slow_command_is_a_note_without_its_arguments(single):
-    rounds = 10**7
-    while not any(entry["duration"] > 500_000 for entry in single.client.slowlog_get() if "EVAL" in str(entry)):
-        single.client.eval(f"for n = 1, {rounds} do end", 1, "private-key", "private-value")
-        rounds *= 2
+    run_slow_script(single.client)
     printed = succeeds(STATUS, single.local)
     assert f"note: EVAL has blocked here:{single.port}" in printed
     assert "private" not in printed
