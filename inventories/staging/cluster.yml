@@ -1,4 +1,4 @@
-# A full example to copy: six hosts in three zones, the password from the environment.
+# Six hosts in three zones, with the basic fields spelled out. ../production adds TLS, users, backups and more.
 #
 #   export SHARDWRIGHT_PASSWORD=...          # in CI: a secret of the pipeline
 #   pyinfra -y inventories/staging/inventory.py deploy/cluster.py

@@ -86,6 +86,13 @@ def test_the_environments_that_ship_are_right(env: str) -> None:
     assert spec.name == env
 
 
+def test_the_full_example_loads_without_a_warning() -> None:
+    file = ROOT / "inventories/production/cluster.yml"
+    passwords = {name: f"hTq0-Zr7w.correct-horse-{name}" for name in re.findall(r"env: (\w+)", file.read_text())}
+    _, warnings = spec_file.load_with_warnings(file, passwords)
+    assert not warnings
+
+
 # --- CI examples -------------------------------------------------------------------------------------------------------
 
 
