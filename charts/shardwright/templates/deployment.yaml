@@ -1,7 +1,10 @@
 {{- $image := required "image is not set; wanted the image of shardwright. To build one: shardwright explain image" .Values.image -}}
+{{- $oldRevision := include "shardwright.oldRevision" . -}}
 apiVersion: apps/v1
 kind: Deployment
 metadata: {{- include "shardwright.metadata" . | nindent 2 }}
+  annotations:
+    shardwright/old-revision: {{ $oldRevision | default "0" | quote }}
 spec:
   replicas: {{ ternary 0 1 .Values.paused }}
   # The old pod goes first, so that Helm waits for the proof of the new one. If both still run, a Lease lets one act.
@@ -58,8 +61,12 @@ spec:
           {{- with .Values.resources }}
           resources: {{ toJson . }}
           {{- end }}
+          {{- $values := pick .Values "env" "envFrom" }}
+          {{- with $oldRevision }}
+          {{- $_ := set $values "env" (append ($values.env | default list) (dict "name" "SHARDWRIGHT_OLD_REVISION" "value" .)) }}
+          {{- end }}
           {{- range $field := list "env" "envFrom" }}
-          {{- with get $.Values $field }}
+          {{- with get $values $field }}
           {{ $field }}: {{ include "shardwright.withSecretNames" (dict "root" $ "items" .) }}
           {{- end }}
           {{- end }}

@@ -18,6 +18,11 @@ STAND_IN = f"{MEMBER_PREFIX}operator"
 """Has the passwords and rights of `default`, which open Sentinels allow only look-ups. Not needed beside an operator."""
 
 
+def identity_in(user: str) -> str:
+    """The deployment whose members log in under this name; empty for any other user."""
+    return user.removeprefix(MEMBER_PREFIX).partition(":")[2] if user.startswith(MEMBER_PREFIX) else ""
+
+
 class Credential(StrEnum):
     """What a client may log in with: a password, named after its field under `security`, or nothing."""
 

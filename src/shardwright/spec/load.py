@@ -208,7 +208,7 @@ def _spec(made: Draft, secrets: Mapping[str, Secret], named: tuple[UserSpec, ...
             secrets.get("previous"),
             secrets.get("retired"),
             named,
-            identity=_identity(at["name"], mode, pods),
+            identity=pod_identity(at["name"], mode, pods, pods.namespace if pods else ""),
             has_sentinels=mode is Mode.SENTINEL,
             denials=made.denials,
             open_sentinels=sentinel.is_open(made) and ("password" in secrets or bool(named)),
@@ -234,13 +234,13 @@ def _spec(made: Draft, secrets: Mapping[str, Secret], named: tuple[UserSpec, ...
     )
 
 
-def _identity(name: str, mode: Mode, pods: KubernetesSpec | None) -> str:
+def pod_identity(name: str, mode: Mode, pods: KubernetesSpec | None, namespace: str) -> str:
     """See `Security.identity`. A name is unique only in a namespace."""
-    if pods is None or not pods.namespace or mode is Mode.STANDALONE:
+    if pods is None or not namespace or mode is Mode.STANDALONE:
         return ""
     if pods.adopt:
         return ""  # those pods restart with their own files, which lack our users
-    return f"{name}.{pods.namespace}"
+    return f"{name}.{namespace}"
 
 
 def _host(made: Draft, index: int, host: HostSection) -> HostSpec:

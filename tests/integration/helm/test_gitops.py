@@ -118,6 +118,30 @@ def test_a_release_of_0_5_0_is_protected_without_a_restart_and_stays_so(release,
     assert at_risk(live_objects(pods), "cache") == set()
 
 
+def test_members_get_their_users_once_helm_has_no_revision_of_0_5_0(release, old, tool_image):
+    pods, new = release.pods, (release.chart, tool_image)
+
+    def logins():
+        return {server.config_get("masteruser")["masteruser"] for server in pods.clients()}
+
+    pods.write(MODE)
+    release.chart, release.tool_image = str(old[0]), old[1]
+    release.run("install")
+    before = containers(pods)
+    release.chart, release.tool_image = new
+    release.run("upgrade")
+    release.run("upgrade", interval=301)
+    release.finish(release.start("rollback", "cache", "1", *WAIT, cluster_admin=True))
+    assert [server.acl_users() for server in pods.clients()] == [["default"]] * 3
+
+    release.finish(release.start_with_values("upgrade", "--history-max=1", *WAIT))
+    release.finish(release.start_with_values("upgrade", "--history-max=1", *WAIT))
+    assert logins() == {""}  # Helm keeps the revision that an upgrade replaces
+    release.run("upgrade")
+    assert logins() == {f"shardwright:member:replication:cache.{pods.space}"}
+    assert containers(pods) == before
+
+
 def test_a_deploy_protects_from_the_first_moment_and_gives_way_to_the_user(release, tmp_path):
     pods = release.pods
 

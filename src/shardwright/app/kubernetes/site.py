@@ -38,7 +38,8 @@ from shardwright.platforms.kubernetes.control.client.kubeconfig import login
 from shardwright.platforms.kubernetes.control.failures.lost_nodes import lost_nodes
 from shardwright.platforms.kubernetes.control.platform import KubernetesPlatform, Rollout
 from shardwright.platforms.kubernetes.control.pods.watch_pods import read_pods
-from shardwright.platforms.kubernetes.control.records.password_record import with_deployed_logins, with_rotations
+from shardwright.platforms.kubernetes.control.records.member_identity import with_member_identity
+from shardwright.platforms.kubernetes.control.records.password_record import with_rotations
 from shardwright.platforms.kubernetes.control.records.secrets import secret_fields
 from shardwright.platforms.kubernetes.control.records.stored_ca import ca_secret, read_ca
 from shardwright.platforms.kubernetes.control.rollout.accept_logins import secret_with_users
@@ -92,8 +93,7 @@ def open_pods(
         outside = Outside(api, clock, progress, server_of(environment.mode.processes).needs, previews=request.dry)
         if connects:
             spec = with_rotations(api, outside.read(spec))
-            if not verb.installs:
-                spec = with_deployed_logins(api, spec)
+            spec = with_member_identity(api, spec, installs=verb.installs)
             environment = _with_certificates(replace(environment, spec=spec), request, api)
         if command is Command.APPLY:
             outside.require_deployed(spec)

@@ -590,6 +590,10 @@ class ClusterSpec:
         path = self.setting(name, "")
         return "" if path in STANDARD_OUTPUT else path.replace(PORT, str(port))
 
+    def identified(self, identity: str) -> ClusterSpec:
+        """The spec with this `Security.identity`."""
+        return replace(self, security=replace(self.security, identity=identity))
+
     def memory_of(self, host: str) -> HostMemory | None:
         """What `memory_share` means on the host with this name; None if that is unknown."""
         return next((memory for memory in self.memories if memory.host == host), None)

@@ -7,7 +7,6 @@ pod mounts it. It has the mark of the cluster, so a removal deletes it.
 from __future__ import annotations
 
 import json
-import re
 from base64 import b64decode, b64encode
 from collections.abc import Mapping
 from dataclasses import dataclass, replace
@@ -15,7 +14,6 @@ from typing import Any
 
 from shardwright.adapters import run_metadata
 from shardwright.errors import PlanError
-from shardwright.model.auth_state import MEMBER_PREFIX
 from shardwright.model.secret import Secret
 from shardwright.platforms.kubernetes.control.client.api import Api, Status, if_allowed
 from shardwright.platforms.kubernetes.control.records.reconciler_status import create
@@ -55,20 +53,6 @@ def with_rotations(api: Api, spec: ClusterSpec) -> ClusterSpec:
         return spec
     cutoff = run_metadata.now().timestamp() - record.keep
     return replace(spec, security=rotating(spec.security, record.histories, deployed_users(api, spec.name), cutoff))
-
-
-def with_deployed_logins(api: Api, spec: ClusterSpec) -> ClusterSpec:
-    """The spec for a run that writes no files: with the members' own users as the files have them, if they have any.
-
-    Otherwise, members would log in as users that each server loses at its next start.
-    """
-    if not spec.security.member_users:
-        return spec
-    lines = if_allowed(lambda: deployed_users(api, spec.name))
-    if not lines:
-        return spec
-    member = re.search(rf"^user {MEMBER_PREFIX}\w+:(\S+)", lines, re.MULTILINE)
-    return replace(spec, security=replace(spec.security, identity=member[1] if member else ""))
 
 
 def deployed_users(api: Api, cluster: str) -> str:
