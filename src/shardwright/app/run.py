@@ -11,6 +11,7 @@ from platform import system
 
 from shardwright.adapters.scratch import delete_abandoned
 from shardwright.app import run_record
+from shardwright.app.data_safety.restore_hints import hints_of
 from shardwright.app.environment import Environment
 from shardwright.app.front_end import FrontEnd
 from shardwright.app.health.silence_causes import add_silence_causes
@@ -162,8 +163,9 @@ def run_stages(session: Session, stages: Iterable[Stage]) -> Outcome:
     except ShardwrightError as error:
         if isinstance(error, ServersSilent):
             add_silence_causes(session.platform, error)
-        run_record.write_failure(session, error)
-        raise
+        failure = error if session.request.from_backup is not None else hints_of(session).with_restore(error)
+        run_record.write_failure(session, failure)
+        raise failure from error.__cause__
     except KeyboardInterrupt:
         run_record.write_failure(session, interrupted("a signal"))
         raise

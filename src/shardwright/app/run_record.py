@@ -7,7 +7,6 @@ from dataclasses import replace
 from datetime import UTC, datetime
 
 from shardwright.adapters import run_metadata
-from shardwright.app.data_safety.restore_hints import hints_of
 from shardwright.app.session import Session
 from shardwright.errors import PlanError, ShardwrightError, SpecError
 from shardwright.model.report import Report
@@ -62,8 +61,6 @@ def write_failure(session: Session, error: ShardwrightError) -> None:
 
 def complete(session: Session, error: ShardwrightError) -> None:
     """Complete an error that ends the run: reword it for the user, and add the changes before it, if known."""
-    if session.request.from_backup is None:
-        hints_of(session).add_to(error)
     error.reword(session.worded)
     error.done = session.steps.words
     platform_changes = (f"{place}: {text}" for place, text in session.platform.changes())

@@ -15,6 +15,12 @@ class ConsentError(PlanError):
     offers_consent = True
     offers_restore = False
 
+    def offering_restore(self, hint: str) -> ConsentError:
+        """A copy with this hint, which names a restore."""
+        copy = self.amended(hint=hint)
+        copy.offers_restore = True
+        return copy
+
 
 def hazards_of(error: ShardwrightError) -> tuple[Hazard, ...]:
     """The hazards for which `error` asks for consent; none if it is another error, or merges several."""

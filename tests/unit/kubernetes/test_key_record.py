@@ -16,6 +16,7 @@ from tests.unit.kubernetes.deployments import environment, writes
 from shardwright.app import run_record
 from shardwright.app.backup.known_places import known_places, note_place
 from shardwright.app.data_safety.missing_keys import with_missing_keys
+from shardwright.app.data_safety.restore_hints import hints_of
 from shardwright.app.request import Request
 from shardwright.app.session import Session
 from shardwright.model.backup_owner import Owner
@@ -121,8 +122,9 @@ def test_the_config_map_of_another_is_left_alone(there: ApiServer, tmp_path: Pat
 def test_the_reconciler_leaves_the_restore_of_a_lost_shard_as_it_is(there: ApiServer, tmp_path: Path) -> None:
     error = missing_consent([Hazard("loses-shard", "a", "it is gone", THIRDS[1])], (), "the plan")
     session = session_of(there, Command.DEPLOY, tmp_path)
-    run_record.complete(session, error)
-    run_record.complete(session, error)
+    for _ in range(2):  # as a preview and its run do
+        error = hints_of(session).with_restore(error)
+        run_record.complete(session, error)
     restore, consent = for_reconciler("abc")(error.hint).split("  Or ")
     assert restore.endswith("--from DIRECTORY --into lost-shards --allow=loses-shard")
     assert "add loses-shard@abc to allow" in consent

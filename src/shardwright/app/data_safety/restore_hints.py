@@ -83,19 +83,18 @@ class RestoreHints:
         commands = [f"{restore} --shard {shard} --allow={HazardKind.OVERWRITES_KEYS}" for shard in backup.shards]
         return f"  The backup of {backup.made} is newer. To get its keys afterwards:  {'  and  '.join(commands)}"
 
-    def add_to(self, error: ShardwrightError) -> None:
-        """If `error` asks for the consent to lose a shard, let its hint name the restore first."""
+    def with_restore(self, error: ShardwrightError) -> ShardwrightError:
+        """`error`; or if it asks for the consent to lose a shard, a copy whose hint names the restore first."""
         if not isinstance(error, ConsentError) or error.offers_restore:
-            return
+            return error
         lost = [hazard for hazard in error.hazards if hazard.code == HazardKind.LOSES_SHARD]
         if not lost or not self.environment.spec.mode.sharded:
-            return
+            return error
         slots = SlotSet()
         for hazard in lost:
             slots |= hazard.slots or ALL_SLOTS
         restore = self.for_lost(slots, [hazard.code for hazard in error.hazards])
-        error.hint = f"{restore}  Or go on without these keys, {error.hint}"
-        error.offers_restore = True
+        return error.offering_restore(f"{restore}  Or go on without these keys, {error.hint}")
 
 
 def hints_of(session: Session) -> RestoreHints:

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from dataclasses import replace
 
-from shardwright.app.data_safety.restore_hints import hints_of
 from shardwright.app.deploy.stages import Deploy
 from shardwright.app.preview import Preview
 from shardwright.app.session import Session
@@ -24,7 +23,6 @@ def preview(deploy: Deploy) -> None:
     """Find out what the deploy would do, and the first error that would end it. Its session keeps both."""
     session = deploy.session
     if refusal := deploy.preview():
-        hints_of(session).add_to(refusal)
         refusal.reword(session.worded)
 
 

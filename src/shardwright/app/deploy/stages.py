@@ -12,6 +12,7 @@ from dataclasses import dataclass, replace
 from functools import cache, cached_property, partial
 
 from shardwright.app.data_safety.recovery import RecoveryRun, Rescued
+from shardwright.app.data_safety.restore_hints import hints_of
 from shardwright.app.data_safety.saved_data import save_moved_data
 from shardwright.app.deploy import server_plan
 from shardwright.app.deploy.idle_imports import importing_when_idle
@@ -190,6 +191,7 @@ class Deploy:
         if refusal is not None:
             with suppress(ShardwrightError):  # the refusal says more
                 refusal = offer_to_skip(session, refusal)
+            refusal = hints_of(session).with_restore(refusal)
         session.preview = replace(preview, error=refusal)
         return refusal
 

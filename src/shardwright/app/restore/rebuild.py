@@ -234,9 +234,8 @@ def damaged_files(session: Session) -> tuple[SetAside, ...]:
     if refusal := missing_consent(hazards, session.request.allow, "the restore"):
         assert isinstance(refusal, ConsentError)
         # Without `into`, this consent means the restore of lost shards.
-        refusal.hint = f"if that is what you want: --data into=new --data allow={HazardKind.LOSES_SHARD}"
-        refusal.offers_restore = True
-        raise refusal
+        hint = f"if that is what you want: --data into=new --data allow={HazardKind.LOSES_SHARD}"
+        raise refusal.offering_restore(hint)
     return tuple(SetAside(seat, f"they are damaged ({damage}), and given up") for seat, damage in damages.items())
 
 
