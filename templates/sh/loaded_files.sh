@@ -21,7 +21,8 @@ start_appendonly() ( # DATA SETTINGS
     esac
     [ -f "$1/dump.rdb" ] || exec echo yes # an empty one still shows by its time that the append-only file is older
     written=$(aof_files "$1" | while read -r part; do stat -c %Y "$1/$part" 2>/dev/null; done | sort -n | tail -n 1)
-    if [ "$(snapshot_time "$1/dump.rdb")" -le "${written:-0}" ]; then echo yes; else echo no; fi
+    begun=$(snapshot_start "$1/dump.rdb" | awk -v finished="$(stat -c %Y "$1/dump.rdb")" 'NR == 1 { print $1 ? $1 : finished }')
+    if [ "$begun" -le "${written:-0}" ]; then echo yes; else echo no; fi
 )
 
 # Prints the parts of the append-only file in the order in which they are loaded, relative to DATA. Other files in its directory
@@ -103,10 +104,6 @@ snapshot_start() { # FILE
 }
 
 is_blank() { [ "$(snapshot_start "$1" | sed -n 4p)" = 255 ]; } # FILE; 255 is the opcode that ends a snapshot
-
-snapshot_time() { # FILE: when it was begun; if it does not say so, when it was finished
-    snapshot_start "$1" | awk -v finished="$(stat -c %Y "$1")" 'NR == 1 { print $1 ? $1 : finished }'
-}
 
 byte_at() { dd if="$1" bs=1 skip="$2" count=1 2>/dev/null | od -An -tu1 | tr -d ' '; } # FILE OFFSET: prints it as a number
 

@@ -120,6 +120,4 @@ has_own_data() { # a server that is still loading may yet find its files damaged
     ! { ask_self 'INFO persistence' && says '^loading:1'; } && [ -e "/proc/$$/cwd" ]
 }
 
-drop_set() { # DIRECTORY WHY
-    [ -d "$1" ] && remove_set "$1" && tell "dropped the files in $1: $2"
-}
+drop_set() { [ -d "$1" ] && remove_set "$1" && tell "dropped the files in $1: $2"; } # DIRECTORY WHY

@@ -27,6 +27,7 @@ find_members() { # PORT
 
 look_around() {
     ask_members
+    alone=no
     [ -n "$doubt" ] && [ "$platform" = hosts ] || return 0
     if has_expired; then
         add_standing excluded 'the cluster bus' 'would reject the expired certificate of this host; a deploy renews it'
@@ -43,13 +44,23 @@ has_expired() {
 
 lacks_voters() { # it asks only if a replica that may have replaced this primary is missing
     # After a long absence, the other hosts may be booting right now. A server that has just crashed does not wait for that.
-    [ "$written" -gt 0 ] && [ $(($(date +%s) - written)) -gt 600 ] || silent_at=${silent_at:--20}
+    was_away || silent_at=${silent_at:--20}
     case $own_copy$standings in *silent*) ;; whole*) return 1 ;; *stopped*) ;; *) return 1 ;; esac
     # shellcheck disable=SC2046  # four numbers
-    set -- "$own_copy" $(count_primaries)
-    ! is_cut_off "$@" 20 || silent_at=$waited
-    is_cut_off "$@" $((waited - ${silent_at:-0}))
+    set -- $(count_primaries)
+    alone=$(fact is_cut_off partial "$@" 0) # every primary that does not answer counts
+    ! is_cut_off "$own_copy" "$@" 20 || silent_at=$waited
+    is_cut_off "$own_copy" "$@" $((waited - ${silent_at:-0}))
 }
+
+was_away() { [ "$written" -gt 0 ] && [ $(($(date +%s) - written)) -gt 600 ]; }
+
+# A server that starts takes its peers for alive, and accepts writes for a node timeout. With this flag, it waits for a majority.
+# Not for each cold start: primaries that all suspect a late one would mark it as failed, for two node timeouts.
+# shellcheck disable=SC2016  # for awk
+suspect_primaries() { edit_nodes awk '$3 ~ /^master/ && $3 !~ /,fail/ { $3 = $3 ",fail?" } 1'; }
+
+edit_nodes() { { edited=$("$@" "$nodes") && write_as_user "$nodes" "$edited"; } || unwritable "$nodes"; } # FILTER...
 
 count_primaries() { # prints the numbers of `is_cut_off`
     awk "$place_of"'$3 ~ /^master/ && $9 ~ /^[0-9]/ && $2 !~ /^:/ { print place_of($2) }' "$nodes" | while read -r peer; do
@@ -71,9 +82,9 @@ has_left_tls() { # ADDRESS CLOSED-PORT: whether that server still has its port w
 
 judge_outsider() { add_standing older "$1" ''; } # ADDRESS:PORT of a node that has left this shard, or was never in it
 
-follow_successor() {
-    tell "another node owns the slots: this server starts as a replica"
-    if [ -n "$empty" ] || may_have_old_bus; then follow "$heir"; fi
+follow_successor() { # [MESSAGE]
+    tell "${1:-another node owns the slots: this server starts as a replica}"
+    if [ -z "$slot" ] || [ -n "$empty" ] || may_have_old_bus; then follow "$heir"; fi
     stop_importing
 }
 
@@ -103,9 +114,7 @@ take_over() { # FORCE|TAKEOVER
     while [ $((tries -= 1)) -gt 0 ]; do
         if ask_server "${best%:*}" "${best##*:}" && [ "$role" = master ] && { [ "$own" = yes ] || [ -z "$slot" ]; }; then
             heir=$(printf '%s\n' "$said" | awk '$3 ~ /myself/ { print $1 }')
-            if [ -z "$slot" ] || [ -n "$empty" ] || may_have_old_bus; then follow "$heir"; fi
-            stop_importing
-            tell "$best has taken over: this server starts as its replica"
+            follow_successor "$best has taken over: this server starts as its replica"
             return 0
         fi
         nap 0.05
@@ -118,24 +127,20 @@ take_over() { # FORCE|TAKEOVER
 # One without data must not be a primary even until the others have corrected it.
 follow() { # ID
     grep -q "^$1 " "$nodes" || return 0
-    swapped=$(awk -v me="$me" -v heir="$1" '
+    # shellcheck disable=SC2016  # for awk
+    edit_nodes awk -v me="$me" -v heir="$1" '
         NR == FNR { if ($1 == me) for (n = 9; n <= NF; n++) if ($n !~ /^\[/) slots = slots " " $n; next }
         $1 == me { print $1, $2, "myself,slave", heir, $5, $6, $7, $8; next }
         $1 == heir { $3 = "master"; $4 = "-"; print $0 slots; next }
         $4 == me { $4 = heir }
-        { print }' "$nodes" "$nodes") && write_as_user "$nodes" "$swapped" && return 0
-    unwritable "$nodes"
+        { print }' "$nodes"
 }
 
 imports() { grep -qs 'myself,master.*-<-' "$nodes"; }
 
 # For a primary that has been replaced. If the move was finished meanwhile, Valkey would take the slots that it was importing, and a
 # new epoch. With that epoch, it would win back all its old slots, and its successor would drop the newer data.
-stop_importing() {
-    imports || return 0
-    unmarked=$(sed 's/ \[[0-9]*-<-[0-9a-f]*]//g' "$nodes") && write_as_user "$nodes" "$unmarked" && return 0
-    unwritable "$nodes"
-}
+stop_importing() { ! imports || edit_nodes sed 's/ \[[0-9]*-<-[0-9a-f]*]//g'; }
 
 majority() {
     needed=$((best_size / 2 + 1))
@@ -170,5 +175,6 @@ ask_shard() { # PORT
     [ "$own_copy" = whole ] || ! talk "$address" "$asked" PING ||
         refuse node-running "a server answers at $address:$asked already" "stop it first"
     settle_role "$1" "$own_copy"
+    if [ "${alone-}" = yes ] && read_disk && was_away; then suspect_primaries; fi
     [ -z "$doubt" ] || keep_aside "another member may have replaced this primary"
 }

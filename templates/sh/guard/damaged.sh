@@ -49,19 +49,15 @@ replace_damaged() { # PORT
 # Usually, the server then ends and says why. But it would start from an empty base, and a replica would copy what is left.
 keep_damaged() { # PORT
     wait_because "the data files are damaged ($damage), and no other member is known to have current data: nothing is changed"
-    [ "$appendonly" = yes ] && has_empty_base "$data" && [ -n "$waits$outdated" ] && ! is_allowed && ! is_replica || return 0
+    base=$data/$(aof_files "$data" | grep '\.rdb$')
+    [ "$appendonly" = yes ] && [ -f "$base" ] && [ ! -s "$base" ] || return 0
+    [ -n "$waits$outdated" ] && ! is_allowed && ! is_replica || return 0
     refuse data-damaged "$data/$damage: the server would start without those keys, and its replicas would drop them" \
         "bring the other members back, and deploy; or '$0 allow $1' lets it start with the keys that are left"
 }
 
-has_empty_base() ( # DATA
-    base=$1/$(aof_files "$1" | grep '\.rdb$')
-    [ -f "$base" ] && [ ! -s "$base" ]
-)
-
 move_damaged() {
-    set_files_aside ||
-        refuse data-dir-unwritable "the damaged files in $data can't be moved aside" "look at its file system, owner and mode"
+    set_files_aside || unusable "its damaged files can't be moved aside"
     tell "the data files are damaged ($damage), and $member_at has data: they were moved to $kept"
     choose_aof
 }

@@ -18,7 +18,8 @@ choose_aof() { appendonly=$(start_appendonly "$data" "$(data_settings "$conf")")
 begin_repair() {
     unread=''
     ! server_runs || return 0
-    remove_leftovers "$data"
+    # A save, rewrite or full sync that is killed leaves a file that no server reads or removes.
+    rm -f "$data"/temp-[0-9]*.rdb "$data"/temp-rewriteaof-*.aof "$data"/nodes.conf.tmp-*
     [ "$appendonly" = yes ] && may_cut "$(data_settings "$conf")" || return 0
     if ends_abruptly "$data"; then
         repair_aof "$data" "$server"

@@ -1,9 +1,7 @@
 # shellcheck shell=sh disable=SC2034,SC2154
 # --- the verbs that a deploy runs on a host, as root -----------------------------------------------------------------------
 
-write_mark() {
-    write_as_user "$data/$marker" "$mark${place:+$newline$place}" || unwritable "$data"
-}
+write_mark() { write_as_user "$data/$marker" "$mark${place:+$newline$place}" || unwritable "$data"; }
 
 # Tests the directory as the user of the server: write, sync, rename, lock, read and remove a file.
 check_use() {
@@ -22,8 +20,7 @@ adopt() { # PORT
     check_use
     [ "$found" ] && [ "$was" = "$place" ] || write_mark
     share_copy
-    [ -f "$expected" ] && return 0
-    write_file "$expected" "$mark" 022 || unwritable "$config_root" config
+    [ -f "$expected" ] || write_file "$expected" "$mark" 022 || unwritable "$config_root" config
 }
 
 moved() { # PORT

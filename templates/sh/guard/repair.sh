@@ -49,8 +49,3 @@ shorten() ( # FILE SIZE NEW-SIZE
     rm -f "$stamp"
     sync -d "$1"
 )
-
-# A save, rewrite or full copy that is killed leaves a file with its process ID in the name, which no server reads or removes.
-remove_leftovers() { # DATA
-    rm -f "$1"/temp-[0-9]*.rdb "$1"/temp-rewriteaof-*.aof "$1"/nodes.conf.tmp-*
-}

@@ -57,17 +57,6 @@ silent_standing() (
     esac
 )
 
-# Prints the standing of a server under Sentinels that does not follow this one; or `compare`, if it counts as a replica.
-outsider_standing() (
-    own=$1 role=$2 link=$3 has_keys=$4 has_copied=$5
-    case $own,$role,$link,$has_keys,$has_copied in
-    none,slave,down,* | outdated,slave,down,*) echo compare ;; # it has missed a failover, and may still have more than this disk
-    none,*,*,yes,*) echo unsettled ;;
-    *,master,*,yes) echo silent ;;
-    *) echo older ;;
-    esac
-)
-
 # Prints by what a replica can be compared with the disk: offset, time, or nothing. Offsets go on counting after a failover or a
 # restart, so they also fit a later snapshot of another history.
 measure_for() (
@@ -135,20 +124,6 @@ rank_of() (
     -,*) echo "$heard_at" ;;
     *) echo $((failed_at - 9000000000)) ;;
     esac
-)
-
-# Prints what the Sentinels say about this primary: confirmed, or a standing for `decide`.
-sentinels_verdict() (
-    total=$1 for_me=$2 for_another=$3 for_nobody=$4
-    if [ $((for_me * 2)) -gt "$total" ]; then
-        echo confirmed
-    elif [ $(((for_another + for_nobody) * 2)) -le "$total" ]; then
-        echo unsettled
-    elif [ "$for_another" -gt 0 ]; then
-        echo successor
-    else
-        echo unwatched
-    fi
 )
 
 # Succeeds if a cluster's primary would start without a majority. Nobody might tell it that it was replaced, and it would accept

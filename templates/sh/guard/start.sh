@@ -91,9 +91,8 @@ become() { # PORT
     write_started
     [ -z "$keeps" ] || copy_configuration "$keeps"
     [ -z "$hold_user" ] || printf '%s\n' "$hold_user" >>"$conf" || unusable "$conf can't be written"
-    set -- "$server" "$conf"
     # shellcheck disable=SC2086  # words without blanks
-    set -- "$@" $hold
+    set -- "$server" "$conf" $hold
     # With this setting, newer versions of Redis start only if the cluster bus is encrypted. Older ones reject the setting.
     if { [ -n "$own_program" ] || [ "${server##*/}" = redis-server ]; } &&
         grep -qsF cluster-bus-port-protected-mode "$(command -v "$server")"; then
@@ -132,11 +131,5 @@ handover() { # PORT
         hand_over "$1"
         note_stop
     fi
-    return 0
-}
-
-prepare_stop() { # PORT
-    handover "$1"
-    [ "${role-}" != slave ] || dismiss_clients "$address" "$asked" "$pidfile"
     return 0
 }

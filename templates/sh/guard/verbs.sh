@@ -24,7 +24,10 @@ start)
     become "$2"
     ;;
 ready | become | allow | prepare | ended) "$verb" "$2" ;;
-handover) prepare_stop "$2" ;;
+handover)
+    handover "$2"
+    [ "${role-}" != slave ] || dismiss_clients "$address" "$asked" "$pidfile" || :
+    ;;
 run)
     shift
     keep_domain

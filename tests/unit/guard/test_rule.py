@@ -20,7 +20,7 @@ from shardwright.modes.replication.recovery import recover
 from shardwright.modes.replication.survey import Member, ShardSurvey
 
 PARTS = ROOT / "templates/sh/guard"
-RULE = (PARTS / "rule.sh").read_text()
+RULE = (PARTS / "rule.sh").read_text() + (PARTS / "sentinel_rule.sh").read_text()
 WRITTEN, NOW, OFFSET = 1_800_000_000, 1_800_000_100, 5000
 """The last write on the primary's disk, the time of its start, and its offset. Clients write a byte a second."""
 
