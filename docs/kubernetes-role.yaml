@@ -31,7 +31,7 @@ rules:
   - apiGroups: [""]
     resources: [limitranges]
     verbs: [list]
-  # Optional: to preview that an undone change needs no restart.
+  # Optional: to see that new labels, or an undone change, need no restart.
   - apiGroups: [apps]
     resources: [controllerrevisions]
     verbs: [list]

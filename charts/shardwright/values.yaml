@@ -17,6 +17,7 @@ imagePullSecrets: [] # names of Secrets
 cluster: {}
 
 # Hazards that the reconciler may take: deletes-volumes, skips-down-members, or HAZARD@TOKEN as its status asks for it.
+# For a standalone server that persists, also restarts-without-replica.
 allow: []
 # true: no reconciler runs. The servers run on.
 paused: false

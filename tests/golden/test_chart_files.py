@@ -99,7 +99,10 @@ def strict_schema():
         cluster=cluster,
         allow={
             "type": "array",
-            "items": {**TEXT, "pattern": "^(deletes-volumes|skips-down-members|[a-z-]+@[0-9a-f]+)$"},
+            "items": {
+                **TEXT,
+                "pattern": "^(deletes-volumes|restarts-without-replica|skips-down-members|[a-z-]+@[0-9a-f]+)$",
+            },
         },
         paused=SWITCH,
         interval={"type": "integer", "minimum": 1},

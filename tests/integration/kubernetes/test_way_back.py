@@ -56,6 +56,7 @@ def picture(pods: Pods) -> dict[str, object]:
         annotations = metadata.get("annotations", {})
         annotations.pop("shardwright/try-again", None)  # only makes a StatefulSet create its missing pod at once
         annotations.pop("shardwright/probe", None)  # only makes the kubelet probe a pod at once
+        annotations.pop("shardwright/same-data", None)  # only says that new labels need no restart
         seen[name] = one, metadata.get("labels"), annotations
     return seen
 
@@ -129,19 +130,19 @@ def test_one_pod_is_refused_before_anything_is_written_and_the_steps_keep_its_ke
                 code, printed = pods.run(verb, *options)
                 assert (code, words in printed, pods.written() == before) == (4, True, True), printed
 
-        alone, labelled = ("engine:", "mode: standalone\nengine:"), ("  storage:", "  labels: {team: a}\n  storage:")
+        alone, annotated = ("engine:", "mode: standalone\nengine:"), ("  storage:", "  annotations: {a: b}\n  storage:")
         settings = ('cluster-node-timeout: "5000"', "hz: 10")
         pods.write(alone, settings)
         does("deploy .")
         pods.clients()[0].mset(KEYS)
-        pods.write(alone, settings, labelled)
+        pods.write(alone, settings, annotated)
         refuses("--allow restarts-without-replica")
         does("deploy . --allow restarts-without-replica")
 
         cluster = ("engine:", "replicas: 0\nengine:")
         pods.write(cluster)
         refuses("Changes that need downtime")
-        pods.write(alone, settings, labelled)
+        pods.write(alone, settings, annotated)
         does("backup . --to moving")
         does("remove . --confirm-data cache")
         pods.write(cluster)
@@ -151,12 +152,12 @@ def test_one_pod_is_refused_before_anything_is_written_and_the_steps_keep_its_ke
         pods.write(("engine:", "replicas: 0\nshards: 7\nengine:"))
         refuses("--allow moves-most-slots")
         exposed = ("  storage:", "  expose: {type: NodePort, sourceRanges: [10.0.0.0/8]}\n  storage:")
-        pods.write(cluster, labelled, exposed)
+        pods.write(cluster, annotated, exposed)
         refuses("--allow redirects-clients --allow restarts-without-replica")
         refuses("- restarts-without-replica:", "--allow", "redirects-clients")
         pods.write(cluster, exposed, ("engine:", "port: 7000\nengine:"))
         refuses("- [pod-port-changed] ")
         refuses("--allow redirects-clients")
-        pods.write(cluster, labelled, exposed)
+        pods.write(cluster, annotated, exposed)
         does("deploy . --allow redirects-clients --allow restarts-without-replica")
         assert sum(server.dbsize() for server in pods.clients()) == len(KEYS)

@@ -117,6 +117,7 @@ def test_a_consent_holds_for_one_spec_in_one_installation_until_it_is_used():
     ("word", "code"),
     [
         ("loses-shard", "consent-unbound"),
+        ("restart-loses-keys", "consent-unbound"),
         ("loses-shard@", "consent-unbound"),
         ("deletes-volumes,evicts-keys", "consent-unbound"),
         ("loses-shards@abc", "consent-unknown"),
@@ -131,6 +132,21 @@ def test_no_other_consent_may_stand(word, code):
 
 def test_the_consent_to_skip_members_may_stand():
     assert read_bound_consents(["skips-down-members"], "abc").allowed == ("skips-down-members",)
+
+
+def test_the_consent_to_restart_allows_nothing_before_the_spec_is_known():
+    consents = read_bound_consents(["restarts-without-replica"], "abc")
+    assert consents.allowed == ()
+    assert consents.restarts
+
+
+def test_a_new_template_starts_one_deploy_when_the_pods_are_quiet():
+    schedule = proved()
+    schedule.revisions = frozenset({"a-2"})
+    assert first_deploy(schedule, lambda _: pods(0), start=20) == (20, Reason.TEMPLATE)
+    assert first_deploy(schedule, lambda _: pods(19), start=20) == (27, Reason.TEMPLATE)
+    schedule.failed(30, "v1", pods(0))
+    assert first_deploy(schedule, lambda _: pods(0), start=30) == (35, Reason.RETRY)
 
 
 def test_a_skipped_pod_starts_a_deploy_only_when_it_is_back():

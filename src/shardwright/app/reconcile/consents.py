@@ -8,20 +8,40 @@ from __future__ import annotations
 
 import hashlib
 from collections.abc import Iterable
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 from shardwright.app.options.run_options import read_consents
 from shardwright.errors import Problem, SpecError
+from shardwright.model.hazard_kind import HazardKind
 from shardwright.model.option_words import STANDING
+from shardwright.spec.model import ClusterSpec, Mode
+
+RESTART = HazardKind.RESTARTS_WITHOUT_REPLICA
 
 
 @dataclass(frozen=True, slots=True)
 class Consents:
-    """The hazards that one deploy may take. `bound` are those that end with it; `expired` are given, but have ended."""
+    """The hazards that one deploy may take. `bound` are those that end with it; `expired` are given, but have ended.
+
+    `restarts` says that `RESTART` is given without a token. That counts only where `restart_may_stand`.
+    """
 
     allowed: tuple[str, ...] = ()
     bound: tuple[str, ...] = ()
     expired: tuple[str, ...] = ()
+    restarts: bool = False
+
+    def with_restart(self) -> Consents:
+        """These consents, and `RESTART`."""
+        return replace(self, allowed=(*self.allowed, RESTART))
+
+
+def restart_may_stand(spec: ClusterSpec) -> bool:
+    """Whether `RESTART` needs no token: each upgrade restarts a standalone server, and this one keeps its keys.
+
+    Elsewhere, the hazard means that a replica is down, or that clients have to change to Sentinels.
+    """
+    return spec.mode is Mode.STANDALONE and (spec.persistence.aof or bool(spec.persistence.save))
 
 
 def token_of(spec: str, installation: str, used: int) -> str:
@@ -37,10 +57,10 @@ def read_bound_consents(words: Iterable[str], token: str) -> Consents:
     """
     given = [part.strip().partition("@")[::2] for word in words for part in word.split(",") if part.strip()]
     read_consents(name or "@" for name, _ in given)
-    if unbound := [name for name, its in given if not its and name not in STANDING]:
+    if unbound := [name for name, its in given if not its and name not in (*STANDING, RESTART)]:
         hint = "remove it; if a deploy needs it, the status names the token"
         raise SpecError([Problem("consent-unbound", "", name, f"{name}@TOKEN", hint) for name in unbound], file="allow")
-    standing = tuple(name for name, its in given if not its)
+    standing = tuple(name for name, its in given if not its and name in STANDING)
     bound = tuple(name for name, its in given if its == token)
     expired = tuple(f"{name}@{its}" for name, its in given if its not in ("", token))
-    return Consents((*standing, *bound), bound, expired)
+    return Consents((*standing, *bound), bound, expired, restarts=(RESTART, "") in given)

@@ -19,7 +19,7 @@ from typing import NoReturn
 from shardwright.adapters.clock import RealClock
 from shardwright.app.reconcile.backups.backup_watch import BackupWatch
 from shardwright.app.reconcile.backups.hooks import restore_first, with_unused_values
-from shardwright.app.reconcile.consents import Consents, read_bound_consents, token_of
+from shardwright.app.reconcile.consents import RESTART, Consents, read_bound_consents, restart_may_stand, token_of
 from shardwright.app.reconcile.empty_start import volume_names
 from shardwright.app.reconcile.ending import Ending, ending_by, ending_of
 from shardwright.app.reconcile.endpoints import Vitals, serving
@@ -32,6 +32,7 @@ from shardwright.app.reconcile.schedule import Members, Reason, Schedule
 from shardwright.app.reconcile.tenure import holding, is_deposed
 from shardwright.app.reconcile.unattended import Deployed, Postponed, deploy_unattended
 from shardwright.errors import ShardwrightError
+from shardwright.model.consent import asks_for
 from shardwright.model.option_words import CHART_MOUNT
 from shardwright.model.progress import Moment, Progress, ProgressEvent, spaced
 from shardwright.platforms.kubernetes.control.client.api import Api
@@ -43,12 +44,13 @@ from shardwright.platforms.kubernetes.control.records.reconciler_status import (
     require_status,
 )
 from shardwright.platforms.kubernetes.control.records.stored_ca import store_new_ca
+from shardwright.platforms.kubernetes.control.rollout.outdated_pods import is_restart_requested, pending_revisions
 from shardwright.platforms.kubernetes.control.rollout.renamed_release import note_release, refuse_renamed
 from shardwright.platforms.kubernetes.control.storage.volumes import read_claims
 from shardwright.ports import Clock
 
 READ_EVERY = 5.0
-"""Seconds between two looks at the spec, its Secrets and the status."""
+"""Seconds between two looks at the spec, its Secrets, the StatefulSets and the status."""
 SHOW_WAIT_EVERY = 15.0
 WATCH_EVERY = 1.0
 
@@ -195,6 +197,8 @@ class Reconciler:
     def _read(self) -> None:
         self._status = require_status(self.api, self.cluster)
         self._current = self.inputs.spec_version(), self.inputs.secrets_now()
+        with suppress(ShardwrightError):  # a deploy reports it in the status
+            self._schedule.revisions = pending_revisions(self.api, self.cluster)
         self._read_at = self.clock.now()
         if self._status.paused:
             self._reporter.paused(self._status)
@@ -224,7 +228,7 @@ class Reconciler:
         if reason is Reason.INPUTS:
             self.vitals.ready = self.vitals.ready and version == status.proved
         at_once = reason in (Reason.INPUTS, Reason.NODES)
-        if at_once or (reason in (Reason.PODS, Reason.ROOM) and not self._schedule.failures):
+        if at_once or (reason in (Reason.PODS, Reason.ROOM, Reason.TEMPLATE) and not self._schedule.failures):
             self._reporter.running(f"a deploy runs, because {reason}", spec=version)
         consents = Consents()
         try:
@@ -238,7 +242,7 @@ class Reconciler:
             _raise_interrupt(error)
             if error.code == "locked":
                 return self._postpone(error.message)
-            ending = ending_by(error)
+            ending = ending_by(self._offering_restarts(error))
         except Exception as error:  # a fault of shardwright; the status must not stay at Running
             _raise_interrupt(error)
             self.log(traceback.format_exc())
@@ -259,6 +263,9 @@ class Reconciler:
         environment = self.inputs.load()
         if self.inputs.spec_version() != version:  # the consents are not for what was just read
             raise Postponed
+        # Whoever asks Kubernetes to restart the only server has agreed to that restart.
+        if restart_may_stand(environment.spec) and (consents.restarts or is_restart_requested(self.api, self.cluster)):
+            consents = consents.with_restart()
         store_new_ca(self.api, environment.spec)
         self._observer.environment = environment
         self._nodes.deploy_begins()
@@ -286,6 +293,12 @@ class Reconciler:
             look_again=lambda seconds: self._schedule.look_again(self.clock.now() + seconds),
         )
         return with_unused_values(self.api, environment, deployed)
+
+    def _offering_restarts(self, error: ShardwrightError) -> ShardwrightError:
+        environment = self._observer.environment
+        if asks_for(error, RESTART) and environment is not None and restart_may_stand(environment.spec):
+            return error.amended(hint=f"{error.hint}. Without a token, {RESTART} also allows all later restarts")
+        return error
 
     def _warn_of_backups(self, text: str) -> None:
         self._reporter.event(self._status, "Backups", text, warning=True)

@@ -78,6 +78,7 @@ class Reason(StrEnum):
 
     INPUTS = "cluster.yml, a consent or a Secret is new"
     PODS = "the pods have changed"
+    TEMPLATE = "a StatefulSet asks for a restart of its pods"
     NODES = "a node with members is lost, fenced or drained"
     ROOM = "a node may have room to spread the pods again"
     RETRY = "the last deploy did not prove the cluster"
@@ -98,6 +99,8 @@ class Schedule:
         not_before: no deploy starts before this time.
         second_look: when a deploy has to confirm an earlier one; infinite if none has to.
         has_room: whether a node has opened since the last proof, while the pods are less spread than they were.
+        revisions: the pod templates that some pods lack, as after `kubectl rollout restart`.
+        tried_revisions: those at the start of the last deploy.
     """
 
     interval: float
@@ -108,6 +111,8 @@ class Schedule:
     not_before: float = 0.0
     second_look: float = math.inf
     has_room: bool = False
+    revisions: frozenset[str] = frozenset()
+    tried_revisions: frozenset[str] = frozenset()
 
     def reason(self, now: float, inputs: Hashable, members: Members, *, node_news: bool = False) -> Reason | None:
         """Why a deploy has to start now; None if none has to. After `node_news`, waiting brings no pod back."""
@@ -127,6 +132,8 @@ class Schedule:
         has_changed = self.pods is None or _without_starts(members.pods) != _without_starts(self.pods)
         if has_changed and promising and seen_since:
             return Reason.PODS
+        if self.revisions - self.tried_revisions:
+            return Reason.TEMPLATE
         if self.has_room and not self.failures:
             return Reason.ROOM
         if now < due:
@@ -144,7 +151,7 @@ class Schedule:
     def proved(self, now: float, inputs: Hashable, pods: frozenset[Member]) -> None:
         """Note a proof of these pods."""
         self.inputs, self.pods, self.ended, self.failures = inputs, pods, now, 0
-        self.has_room = False
+        self.has_room, self.tried_revisions = False, self.revisions
 
     def look_again(self, at: float) -> None:
         """Note that a deploy has to start at this time, whatever runs before it."""
@@ -159,6 +166,7 @@ class Schedule:
         """Note a failure. What the deploy itself did to the pods does not start the next one."""
         self.failures = self.failures + 1 if inputs == self.inputs else 1
         self.inputs, self.pods, self.ended = inputs, after.pods, now
+        self.tried_revisions = self.revisions
 
     def postponed(self, now: float) -> None:
         """Note a deploy that gave way to another run, or to pods that were still changing."""

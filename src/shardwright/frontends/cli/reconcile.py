@@ -20,7 +20,8 @@ from shardwright.report.output import echo
     multiple=True,
     metavar="HAZARD@TOKEN",
     help="Allow this hazard for one deploy; the status names the token. "
-    "deletes-volumes and skips-down-members need none. May be repeated.",
+    "deletes-volumes and skips-down-members need none, nor does restarts-without-replica for a standalone server "
+    "that persists. May be repeated.",
 )
 @click.option(
     "--interval",

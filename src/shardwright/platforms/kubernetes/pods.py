@@ -14,6 +14,7 @@ from shardwright.spec.values.quantity import bytes_of_quantity
 Object = Mapping[str, Any]
 POD_SCRIPT = ("sh", "/etc/shardwright/pod.sh")
 """The command for the script in each pod: `templates/kubernetes/pod.sh.j2`."""
+REVISION = "controller-revision-hash"
 HOPELESS = {
     "VolumeOfAnother": "give the pod its own volume (kubectl get pv); or, if the pod that wrote the data is gone for "
     "good, take the data over: --data allow=adopts-volume",
@@ -160,7 +161,7 @@ def pod_state(pod: Object) -> PodState:
         node=spec.get("nodeName") or "",
         running="running" in state,
         leaving="deletionTimestamp" in meta,
-        revision=labels.get("controller-revision-hash", ""),
+        revision=labels.get(REVISION, ""),
         image=container["image"],
         address=status.get("podIP") or "",
         node_address=status.get("hostIP") or "",

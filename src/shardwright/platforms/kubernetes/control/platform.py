@@ -65,6 +65,7 @@ from shardwright.platforms.kubernetes.control.rollout.added_fields import added_
 from shardwright.platforms.kubernetes.control.rollout.apply_manifests import ObjectChange, compare, rows_of, write
 from shardwright.platforms.kubernetes.control.rollout.coming_restarts import OLD_TEMPLATE, coming_restarts
 from shardwright.platforms.kubernetes.control.rollout.image_settings import rejected_by_image
+from shardwright.platforms.kubernetes.control.rollout.outdated_pods import relabel_pods
 from shardwright.platforms.kubernetes.control.rollout.pod_memory import (
     memory_findings,
     pod_fork_findings,
@@ -645,8 +646,8 @@ class KubernetesPlatform:
     ) -> None:
         """Judge the limit that new pods would get, and the limits of the pods that stay as they are."""
         refuse_low_default(self.api, self.spec, next(m for m in made if m.kind == "StatefulSet"))
-        replaced = {*coming_restarts(self.api, self.spec, self.needs, changes, pods.values())}
-        staying = [pods[name] for name in self._pod_names if name in pods and name not in replaced]
+        restarts = coming_restarts(self.api, self.spec, self.needs, changes, pods.values())
+        staying = [pods[name] for name in self._pod_names if name in pods and not restarts.get(name)]
         refuse_low_limits(self.spec, staying, partial(read_revisions, self.api, self.spec.name))
 
     def pod_template(self, stateful_set: str) -> Mapping[str, Any]:
@@ -755,6 +756,8 @@ class KubernetesPlatform:
 
     def _await_pods(self, rollout: Rollout) -> None:
         self.wait.until_observed()
+        if rollout.pods:
+            self._written += relabel_pods(self.api, self.spec.name)
         for name in rollout.pods.keys() & rollout.adopting:  # only a new pod reads the consent at once
             self.api.delete("Pod", name, rollout.pods[name].uid)
         self._replace_outgrown(rollout.pods.values())

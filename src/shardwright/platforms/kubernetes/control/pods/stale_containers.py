@@ -20,6 +20,8 @@ from shardwright.spec.model import ClusterSpec
 
 NEW_SCRIPTS = "its sidecars have a new configuration"
 NEW_CERTIFICATE = "its Sentinel reads the new certificate at the start"
+_SAME_DATA = "shardwright/same-data"
+"""An annotation with two times: of an apply that has left the data alone, and of the last write of the data."""
 
 
 def new_service(name: str) -> str:
@@ -81,6 +83,18 @@ def _changes(api: Api, spec: ClusterSpec, needs: Needs) -> Iterator[tuple[str, s
 
 def data_written(found: Object | None) -> str:
     """When the data of a Secret or ConfigMap was last written, as in RFC 3339; empty if that is unknown."""
+    note: str = ((found or {}).get("metadata", {}).get("annotations") or {}).get(_SAME_DATA, "")
+    applied, _, written = note.partition(" ")
+    last_write = _last_write(found)
+    return written if applied == last_write else last_write
+
+
+def same_data_note(before: Object | None, after: Object) -> dict[str, str]:
+    """The annotation with which `data_written` ignores an apply. Kubernetes keeps one time for all fields of a writer."""
+    return {_SAME_DATA: f"{_last_write(after)} {data_written(before)}"}
+
+
+def _last_write(found: Object | None) -> str:
     writers = (found or {}).get("metadata", {}).get("managedFields") or ()
     fields = {"f:data", "f:stringData"}
     return max((str(one.get("time", "")) for one in writers if fields & {*one.get("fieldsV1", ())}), default="")

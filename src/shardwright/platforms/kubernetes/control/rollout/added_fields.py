@@ -16,6 +16,7 @@ from shardwright.platforms.kubernetes.control.client.api import MANAGER, Api, Ob
 from shardwright.platforms.kubernetes.control.rollout.apply_manifests import as_applied
 from shardwright.platforms.kubernetes.differences import FieldChange, differences
 from shardwright.platforms.kubernetes.manifests import Manifest
+from shardwright.platforms.kubernetes.template_changes import RESTARTED_AT, annotations_of
 
 _KINDS = ("StatefulSet", "Service", "NetworkPolicy", "PodDisruptionBudget")
 
@@ -48,6 +49,9 @@ def _added(api: Api, manifest: Manifest) -> tuple[FieldChange, ...]:
         if status.number != http.client.UNPROCESSABLE_ENTITY:
             raise api.error(status) from None
         return (FieldChange("spec", f"fields that can't be removed: {status}", ""),)
+    if manifest.kind == "StatefulSet":  # a request for a restart is no drift
+        for template in (applied["spec"]["template"], bare["spec"]["template"]):
+            template["metadata"]["annotations"] = annotations_of(template) | {RESTARTED_AT: ""}
     return differences({"spec": applied["spec"]}, {"spec": bare["spec"]})
 
 

@@ -17,6 +17,7 @@ from shardwright.model.hazard_kind import HazardKind
 from shardwright.model.option_words import ENVIRONMENT
 from shardwright.platforms.kubernetes.control.client.api import MANAGER, Api, Object, Status
 from shardwright.platforms.kubernetes.control.own_objects import protect_objects
+from shardwright.platforms.kubernetes.control.pods.stale_containers import same_data_note
 from shardwright.platforms.kubernetes.control.storage.volumes import release_set
 from shardwright.platforms.kubernetes.differences import FieldChange, differences
 from shardwright.platforms.kubernetes.manifests import Manifest
@@ -49,6 +50,11 @@ class ObjectChange:
         """Whether it gives a StatefulSet another template, for the same number of pods."""
         paths = [field.path for field in self.fields]
         return "spec.replicas" not in paths and any(path.startswith("spec.template.") for path in paths)
+
+    @property
+    def changes_content(self) -> bool:
+        """Whether it changes more of an existing object than its labels and annotations."""
+        return any(field != _UNPROTECTED and not field.path.startswith("metadata.") for field in self.fields)
 
     def __str__(self) -> str:
         if not self.fields:
@@ -106,6 +112,7 @@ def _write(api: Api, change: ObjectChange, *, force: bool) -> None:
     manifest = change.manifest
     paths = {field.path for field in change.fields}
     labels = {}
+    annotations: dict[str, str] = {}
     if not paths or change.remade:
         text = with_first_protection(manifest.text)
         found = _apply(api, replace(manifest, text=text), dry=False, force=force)
@@ -116,9 +123,14 @@ def _write(api: Api, change: ObjectChange, *, force: bool) -> None:
         found = api.get(manifest.kind, manifest.name) or {"metadata": {}}
         if MARK not in labels_of(found):
             labels[MARK] = manifest.cluster
+    elif manifest.kind == "Secret" and not change.changes_content:
+        # No later apply could change or remove labels that a patch has set.
+        before = api.get(manifest.kind, manifest.name)
+        found = _apply(api, manifest, dry=False, force=force)
+        annotations = same_data_note(before, found)
     else:
         found = _apply(api, manifest, dry=False, force=force)
-    annotations = missing_protection(found)
+    annotations |= missing_protection(found)
     if labels or annotations:
         api.mark(manifest.kind, manifest.name, labels=labels, annotations=annotations)
 

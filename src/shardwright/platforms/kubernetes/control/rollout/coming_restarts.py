@@ -5,16 +5,18 @@ A deploy sees them after it has written the objects. A preview writes nothing, s
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterator, Sequence
+from collections.abc import Collection, Iterator, Mapping, Sequence
 
 from shardwright.model.process import Needs
 from shardwright.platforms.kubernetes.containers import sidecar_secret
-from shardwright.platforms.kubernetes.control.client.api import Api, Object, if_allowed
+from shardwright.platforms.kubernetes.control.client.api import Api, Object
 from shardwright.platforms.kubernetes.control.pods.stale_containers import NEW_CERTIFICATE, NEW_SCRIPTS, new_service
 from shardwright.platforms.kubernetes.control.rollout.apply_manifests import ObjectChange, as_applied
+from shardwright.platforms.kubernetes.control.rollout.outdated_pods import missing_labels, read_templates
 from shardwright.platforms.kubernetes.manifests import tls_secret
 from shardwright.platforms.kubernetes.pod_names import set_name
 from shardwright.platforms.kubernetes.pods import PodState
+from shardwright.platforms.kubernetes.template_changes import needs_restart
 from shardwright.spec.model import ClusterSpec
 
 OLD_TEMPLATE = "its pod uses an older template"
@@ -23,18 +25,19 @@ OLD_TEMPLATE = "its pod uses an older template"
 def coming_restarts(
     api: Api, spec: ClusterSpec, needs: Needs, changes: Sequence[ObjectChange], pods: Collection[PodState]
 ) -> dict[str, str]:
-    """Why pods restart after these changes, by name. The reason is empty if a change gives a pod its template back.
+    """Why pods restart after these changes, by name. The reason is empty for an outdated pod that needs no restart.
 
     Raises:
         ShardwrightError: the API server rejects a request.
     """
     for_all = next(_read_at_start(spec, needs, changes), "")
     found = {pod.name: for_all for pod in pods if for_all}
-    for change in changes:
-        if change.manifest.kind != "StatefulSet" or not _changes(change, "spec.template"):
-            continue
+    found |= dict.fromkeys(missing_labels(api, spec.name, pods), for_all)
+    renewed = [one for one in changes if one.manifest.kind == "StatefulSet" and _changes(one, "spec.template")]
+    templates = read_templates(api, spec.name) if renewed else {}
+    for change in renewed:
         members = [pod for pod in pods if set_name(spec.name, pod.shard) == change.manifest.name]
-        fitting = _fitting_revisions(api, change, members)
+        fitting = _fitting_revisions(api, change, templates)
         found |= {pod.name: for_all if pod.revision in fitting else OLD_TEMPLATE for pod in members}
     return found
 
@@ -56,15 +59,8 @@ def _changes(change: ObjectChange, path: str) -> bool:
     return any(f"{field.path}.".startswith(f"{path}.") for field in change.fields)
 
 
-def _fitting_revisions(api: Api, change: ObjectChange, pods: Collection[PodState]) -> set[str]:
-    """The earlier revisions that have the wanted template, as after a change that was undone; none if that is unknown."""
+def _fitting_revisions(api: Api, change: ObjectChange, templates: Mapping[str, Object]) -> set[str]:
+    """The revisions whose pods need no restart: only labels differ, or a change was undone."""
     found = api.get("StatefulSet", change.manifest.name) or {}
-    if {pod.revision for pod in pods} <= {(found.get("status") or {}).get("updateRevision")}:
-        return set()
-    revisions = if_allowed(lambda: api.objects("ControllerRevision", f"shardwright/shard={next(iter(pods)).shard}"))
-    wanted = _template(as_applied(api, change.manifest, found, force=True))
-    return {one["metadata"]["name"] for one in revisions or () if _template(one["data"]) == wanted}
-
-
-def _template(stateful_set: Object) -> Object:
-    return {name: value for name, value in stateful_set["spec"]["template"].items() if name != "$patch"}
+    wanted = as_applied(api, change.manifest, found, force=True)["spec"]["template"]
+    return {revision for revision, template in templates.items() if not needs_restart(template, wanted)}
