@@ -38,7 +38,8 @@ def test_a_mistyped_inventory_is_no_success(script: str) -> None:
 def test_a_host_of_pyinfras_own_is_no_inventory_of_ours() -> None:
     done = pyinfra("-y", "@local", "deploy/cluster.py")
     assert done.returncode == 2
-    assert "wanted: inventories/NAME/inventory.py, NAME one of ha, kubernetes, lab, local, staging" in done.stderr
+    names = "ha, kubernetes, lab, local, production, staging"
+    assert f"wanted: inventories/NAME/inventory.py, NAME one of {names}" in done.stderr
 
 
 def test_pyinfras_own_commands_are_left_alone() -> None:
