@@ -112,6 +112,30 @@ def test_a_pod_without_a_password_has_flushall_disabled(made: SentinelPods) -> N
 
 
 @pytest.mark.long
+def test_pods_stay_open_to_an_application_beside_other_users(made: SentinelPods) -> None:
+    pods = made.pods
+    made.login["password"] = None
+    password = "security: {password: {env: SHARDWRIGHT_PASSWORD}}"
+    users = """\
+security: {open: true}
+users:
+  default: {role: app}
+  admin: {role: operator, password: {env: SHARDWRIGHT_PASSWORD}}
+"""
+    pods.write(STANDALONE, (password, users))
+    made.deploy()
+    assert made.at("cache").set("greeting", "hello")
+    with pytest.raises(redis.exceptions.NoPermissionError):
+        made.at("cache").flushall()
+
+    pods.write(MODE, (password, users + "  copy: {role: replication, password: {env: NEXT_PASSWORD}}"))
+    made.deploy(*CONSENT)
+    with no_write_lost(made.client):
+        pods.kubectl("delete", "pod", "cache-server-0")
+    assert made.client().get("greeting") == "hello"
+
+
+@pytest.mark.long
 def test_a_lower_maxmemory_after_a_removal_needs_its_consent(made: SentinelPods) -> None:
     def write(limit: str) -> None:
         pods.write((MODE[0], f"mode: standalone\nsettings: {{maxmemory: {limit}, maxmemory-policy: allkeys-lru}}"))

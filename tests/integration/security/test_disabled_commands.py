@@ -27,7 +27,6 @@ DEFAULT_OFF = """\
 users:
   default: {role: none}
   admin: {role: operator, password: {env: NEXT_PASSWORD}}
-  copy: {role: replication, password: {env: SHARDWRIGHT_PASSWORD}}
 """
 
 

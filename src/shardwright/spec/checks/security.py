@@ -153,7 +153,7 @@ def _whether(draft: Draft, section: SecuritySection) -> None:
     loopback = loopback and not listeners_of(draft).beyond_loopback
     if is_given(section.password) and section.open:
         draft.refuse("password-and-open", ("security", "open"), "a password and open: true", "one of them")
-    elif users and section.open and (hint := _open_with_users(draft, users)):
+    elif users and section.open and (hint := _open_with_users(users)):
         draft.refuse("password-and-open", ("security", "open"), "users and open: true", "one of them", hint)
     elif section.open and not loopback:
         hint = (
@@ -170,14 +170,15 @@ def _whether(draft: Draft, section: SecuritySection) -> None:
         )
 
 
-def _open_with_users(draft: Draft, users: Mapping[str, UserSection]) -> str:
+def _open_with_users(users: Mapping[str, UserSection]) -> str:
     """What to do if `default` can't stay open beside these users; empty if it can."""
-    if draft.on_kubernetes:
-        return "pods with users need a password for the user default"
     if DEFAULT in users and users[DEFAULT].role == Role.NONE:
         return "remove open: the user default is switched off"
     if not any(user.role == Role.OPERATOR and is_given(user.password) for user in users.values()):
-        return "to keep the user default open, add a user with role operator and a password"
+        return (
+            "to keep the user default open, add a user with role operator and a password; "
+            'or, only to disable commands, write  settings: {rename-command: [FLUSHALL ""]}  in place of users'
+        )
     return ""
 
 

@@ -161,7 +161,10 @@ def _ways_in(draft: Draft, roles: Mapping[str, Role], has_default: bool) -> None
     if roles.get(DEFAULT, Role.OPERATOR) is Role.OPERATOR:
         return
     named = {role for name, role in roles.items() if name != DEFAULT}
-    for role, who in ((Role.OPERATOR, "deploys"), (Role.REPLICATION, "replicas")):
+    needed = {Role.OPERATOR: "deploys"}
+    if not draft.standalone:
+        needed[Role.REPLICATION] = "replicas"
+    for role, who in needed.items():
         if role not in named:
             hint = f"add  {role}: {{role: {role}, password: {{env: {role.upper()}_PASSWORD}}}}  under users"
             wanted = f"a user with role {role}, for {who}"

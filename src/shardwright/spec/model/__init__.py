@@ -320,7 +320,8 @@ class Security:
         get a copy of their user, under a name that the servers of any other deployment refuse.
         """
         user = self._first(role)
-        if role is Role.SENTINEL and user.name == DEFAULT:
+        # A standalone server needs no user for replicas, but its scripts need more than a limited `default` may do.
+        if user.name == DEFAULT and (role is Role.SENTINEL or user.role is not Role.OPERATOR):
             user = self._first(Role.OPERATOR)
         if not self.identity or not user.valid:
             return user
