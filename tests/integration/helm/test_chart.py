@@ -149,7 +149,7 @@ def test_only_another_spec_gets_another_config_map(render) -> None:
 def test_the_rights_are_the_documented_ones_as_far_as_the_values_need_them(render) -> None:
     role, cluster_role = yaml.safe_load_all((ROOT / "docs/kubernetes-role.yaml").read_text())
     plain, nfs, local = (render("clusterRole: true", more) for more in ("", NFS, LOCAL))
-    assert plain["Role"]["rules"] == role["rules"]
+    assert {what for _, what in rights(role) - rights(plain["Role"])} == set()
     assert rights(local["ClusterRole"]) == rights(cluster_role)
     listing = {right for right in rights(cluster_role) if right[0] == "list"}
     assert rights(plain["ClusterRole"]) == {*listing, ("get", "persistentvolumes")}

@@ -4,12 +4,14 @@ from __future__ import annotations
 
 import json
 import re
+import shutil
 import subprocess
 
 import pytest
 import yaml
-from tests.kit.pods.helm import HELM, needs_helm, parent_chart, rendered, template
+from tests.kit.pods.helm import CHART, HELM, needs_helm, parent_chart, rendered, template
 from tests.kit.pods.pod_specs import pods
+from tests.kit.projects.environments import ROOT
 
 from shardwright.app.environment import read
 
@@ -202,3 +204,11 @@ cluster:
     environment = read(tmp_path / "cluster.yml")
     assert {warning.code for warning in environment.warnings} == {"memory-limit-low", "security-open"}
     assert environment.spec.security.denials == ("-flushall", "-flushdb")
+
+
+def test_the_example_has_three_deployments(tmp_path):
+    chart = shutil.copytree(ROOT / "examples/shop", tmp_path / "shop", ignore=shutil.ignore_patterns("charts"))
+    shutil.copytree(CHART, chart / "charts/shardwright")
+    done = render(chart)
+    assert reconcilers(done) == ["shop-cache-reconciler", "shop-queue-reconciler", "shop-sessions-reconciler"]
+    assert 'SESSIONS: shop-sessions:26379\n  SESSIONS_PRIMARY: "mymaster"\n' in done.stdout

@@ -29,6 +29,7 @@ from shardwright.app.reconcile.observer import Observer
 from shardwright.app.reconcile.password_changes import KEEP
 from shardwright.app.reconcile.reporter import Log, Reporter
 from shardwright.app.reconcile.schedule import Members, Reason, Schedule
+from shardwright.app.reconcile.sign_off import SignOffAccount
 from shardwright.app.reconcile.tenure import holding, is_deposed
 from shardwright.app.reconcile.unattended import Deployed, Postponed, deploy_unattended
 from shardwright.errors import ShardwrightError
@@ -106,6 +107,7 @@ class Reconciler:
         self._observer = Observer(self.api, self.clock, self.cluster, self._wake.set)
         mounted = self.options.file.is_relative_to(CHART_MOUNT)
         self._reporter = Reporter(self.api, self.cluster, self.vitals, self.log, mounted=mounted)
+        self._sign_off = SignOffAccount(self.api, self.clock, self.cluster, self.log)
         self._nodes = NodeWatch(self.api, self.clock, self._observer)
         self._schedule = Schedule(self.options.interval)
         self._read_at = 0.0
@@ -129,11 +131,14 @@ class Reconciler:
             threads = {"pods": self._observer.follow_pods, "roles": self._observer.follow_roles, "status": self._watch}
             threads["causes"] = self._observer.follow_causes
             threads["backups"] = self._backups.follow
+            if self._status.of_chart and self.options.file.is_relative_to(CHART_MOUNT):
+                threads["sign-off"] = self._sign_off.follow
             for name, work in threads.items():
                 threading.Thread(target=self._repeat, args=(name, work), name=name, daemon=True).start()
             self._repeat("deploys", self._step)
         except KeyboardInterrupt:
-            self._reporter.stopped()
+            self._sign_off.take_over()
+            self._reporter.stopped(self._status)
             raise
 
     def _resume(self) -> None:

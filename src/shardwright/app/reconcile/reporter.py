@@ -16,6 +16,7 @@ from shardwright.app.reconcile.consents import Consents, token_of
 from shardwright.app.reconcile.ending import Ending, lines_of
 from shardwright.app.reconcile.endpoints import Vitals
 from shardwright.app.reconcile.outages import Outages
+from shardwright.app.reconcile.sign_off import removal_hint
 from shardwright.errors import ShardwrightError
 from shardwright.model.option_words import Wording, for_helm, for_reconciler
 from shardwright.model.progress import ProgressEvent
@@ -117,10 +118,15 @@ class Reporter:
         if self._is_news(ReconcilePhase.PAUSED) and status.phase != ReconcilePhase.PAUSED:
             self.event(status, ReconcilePhase.PAUSED, message)
 
-    def stopped(self) -> None:
+    def stopped(self, status: ReconcilerStatus) -> None:
         """Say that the process ends, if it still may."""
+        message, hint = "no reconciler runs; the servers run on, and nobody manages them", ""
+        if status.removed:
+            message = "the cluster is removed"
+        elif status.of_chart:
+            hint = removal_hint(self._api.namespace, self._cluster)
         with suppress(ShardwrightError):
-            self._show(ReconcilePhase.STOPPED, "no reconciler runs; the servers run on")
+            self._show(ReconcilePhase.STOPPED, message, hint=hint)
 
     def postponed(self, why: str) -> None:
         """Note a deploy that gave way."""

@@ -19,9 +19,13 @@ from shardwright.ports import Clock, Lock
 class _HolderApi(Api):
     """Sends requests only for the holder. Each deploy, status and label begins with one."""
 
-    def __init__(self, log_in: Callable[[], Login], namespace: str, clock: Clock, lease: Lock) -> None:
+    def __init__(self, log_in: Callable[[], Login], namespace: str, clock: Clock, lease: Lock, lease_api: Api) -> None:
         super().__init__(log_in, namespace, clock)
-        self._lease = lease
+        self._lease, self._lease_api = lease, lease_api
+
+    def use_login(self, login: Login) -> None:
+        self._lease_api.use_login(login)
+        super().use_login(login)
 
     def send(
         self, method: str, path: str, body: str = "", *, query: Mapping[str, str] | None = None, kind: str = "json"
@@ -43,7 +47,7 @@ def holding(
         lease = LeaseLock(own, clock, cluster, unattended=True, purpose="reconciler")
         _stand_by(lease, clock, log)
         try:
-            with closing(_HolderApi(log_in, namespace, clock, lease)) as api:
+            with closing(_HolderApi(log_in, namespace, clock, lease, own)) as api:
                 yield api
         finally:
             lease.release()

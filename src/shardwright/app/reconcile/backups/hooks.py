@@ -9,6 +9,7 @@ from shardwright.app.environment import Environment
 from shardwright.app.reconcile.backups.chart_jobs import ChartJobs, read_chart_jobs
 from shardwright.app.reconcile.backups.first_restore import FirstRestore
 from shardwright.app.reconcile.backups.unused_values import unused_values
+from shardwright.app.reconcile.cluster_domain import domain_findings
 from shardwright.app.reconcile.unattended import Deployed
 from shardwright.model.progress import Progress
 from shardwright.model.report import Finding, Report, Severity
@@ -24,10 +25,10 @@ def restore_first(api: Api, clock: Clock, environment: Environment, allowed: Col
 
 
 def with_unused_values(api: Api, environment: Environment, deployed: Deployed) -> Deployed:
-    """Add the warnings about values without effect to the report."""
+    """Add the warnings about values that have no effect, or do not fit this Kubernetes, to the report."""
     jobs, report = read_chart_jobs(environment.path), deployed.report
     findings = (*report.findings, *unused_values(environment, jobs), *_passed_over(api, environment, jobs, report))
-    return replace(deployed, report=replace(report, findings=findings))
+    return replace(deployed, report=replace(report, findings=(*findings, *domain_findings(environment.spec))))
 
 
 def _passed_over(api: Api, environment: Environment, jobs: ChartJobs | None, report: Report) -> Iterator[Finding]:

@@ -68,8 +68,11 @@ COLLECTIONS = {
     "PersistentVolumeClaim": "api/v1",
     "Pod": "api/v1",
     "PodDisruptionBudget": "apis/policy/v1",
+    "Role": "apis/rbac.authorization.k8s.io/v1",
+    "RoleBinding": "apis/rbac.authorization.k8s.io/v1",
     "Secret": "api/v1",
     "Service": "api/v1",
+    "ServiceAccount": "api/v1",
     "StatefulSet": "apis/apps/v1",
     "StorageClass": "apis/storage.k8s.io/v1",
 }
@@ -351,6 +354,11 @@ class Api:
                     except ObservationError:  # the old ones may still work; if not, the server will say so
                         self.login = replace(login, expires=None)
         return self.login
+
+    def use_login(self, login: Login) -> None:
+        """Go on with other credentials, until the server rejects them."""
+        with self._logging_in:
+            self.login = login
 
     def log_in_again(self, refused: Login) -> None:
         """Replace credentials that the server rejected, unless another thread already did.

@@ -193,7 +193,7 @@ def before_removal(api: Api, cluster: str, *, with_data: bool) -> Iterator[str]:
     elif _will_deploy(api, cluster, status):
         api.mark("ConfigMap", status.name, annotations={PAUSED: _BY_REMOVAL})
         yield f"The reconciler is paused. To let it deploy again: {pause_command(api, cluster, paused=False)}"
-    elif status.active:  # uninstalled, and could not say so
+    else:
         write_status(api, cluster, {"phase": ReconcilePhase.STOPPED, "message": "the cluster is removed", "hint": ""})
     if with_data:
         write_status(api, cluster, {"volumes": "", "proved": ""})
@@ -221,7 +221,7 @@ def _chart_account(api: Api, cluster: str) -> str:
 
 
 def _will_deploy(api: Api, cluster: str, status: ReconcilerStatus) -> bool:
-    """`helm uninstall` takes the reconciler's rights before it can say that it has stopped."""
+    """After `helm uninstall`, a reconciler may have been unable to say that it has stopped."""
     return status.active and (not status.of_chart or has_release(api, cluster))
 
 
