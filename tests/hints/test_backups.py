@@ -125,7 +125,7 @@ def test_a_server_that_refuses_what_a_backup_needs(site: Site) -> None:
         printed = prints(BACKUP)
         assert "NOPERM" in printed
         status = prints(advised("snapshot-not-sent", printed, "shardwright"))
-        assert ("[users-differ]" in status, "silent" in status) == (True, False), status
+        assert ("[users-differ]" in status, "unreachable" in status) == (True, False), status
     with forbidden("function|list", site.primaries()[0]):
         printed = prints(BACKUP)
         assert "NOPERM" in printed

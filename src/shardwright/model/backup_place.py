@@ -90,7 +90,7 @@ def require_directory(text: str) -> None:
         hide(*secrets_in(text))
         raise PlanError(
             "backup-remote-unknown",
-            "the place of the backups looks like a remote, but names no program; wanted restic:REPOSITORY, "
+            "the backup destination looks like a remote, but names no program; wanted restic:REPOSITORY, "
             "rclone:REMOTE:PATH or a directory",
             hint="write restic: or rclone: before it; for a directory of that name, write ./ before it",
         )

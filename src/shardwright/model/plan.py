@@ -140,7 +140,7 @@ class ForceFullResync:
     primary: Seat
 
     def __str__(self) -> str:
-        return f"force a full copy from {self.primary} to {self.node}"
+        return f"force a full sync from {self.primary} to {self.node}"
 
 
 @dataclass(frozen=True, slots=True)

@@ -210,13 +210,13 @@ def _member(row: MemberRow, primary: bool) -> dict[str, Any]:
     return {
         "node": row.node,
         "address": row.address,
-        "role": row.role,
+        "role": "unknown" if row.role == "silent" else row.role,
         "role_kind": "primary" if primary else "replica",
         "zone": row.zone or "none",
         "rack": row.rack or "none",
         "version": row.version or "unknown",
         "link_up": row.link_up,
-        "down": "silent" if row.role == "silent" else "link down",
+        "down": "unreachable" if row.role == "silent" else "link down",
         "lag": "–" if primary else size(row.lag),  # noqa: RUF001
         "key_count": f"{row.keys:,}",
     }

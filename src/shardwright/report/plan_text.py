@@ -57,7 +57,7 @@ def cost_text(price: PhasePrice) -> str:
     if price.slots:
         parts += [f"{count(price.slots, 'slot')} with {_keys(price.keys)} ({_bytes(price.bytes)}) move"]
     if price.copies:
-        parts += [f"{count(price.copies, 'full copy', 'full copies')} ({_bytes(price.copied)})"]
+        parts += [f"{count(price.copies, 'full sync', 'full syncs')} ({_bytes(price.copied)})"]
     for number, noun in ((price.failovers, "failover"), (price.restarts, "restart"), (price.resets, "reset")):
         parts += [count(number, noun)] if number else []
     if price.in_sync is not None:
@@ -147,7 +147,7 @@ def _kind(step: Step) -> str:
         "AddSlots": "assign slots",
         "Meet": "introduce",
         "Replicate": "make a replica",
-        "ForceFullResync": "force a full copy",
+        "ForceFullResync": "force a full sync",
         "CopyFunctions": "copy functions",
         "Failover": "fail over",
         "Forget": "forget",

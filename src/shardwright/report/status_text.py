@@ -102,6 +102,6 @@ def _server(row: MemberRow) -> tuple[str, ...]:
     if row.role == "spare":
         return row.node, "spare", "", f"{row.keys:,}", size(row.memory), row.version, row.address, node
     if row.role == "silent":
-        return row.node, "silent", "", "", "", "", "", node
+        return row.node, "unreachable", "", "", "", "", "", node
     lag = "" if row.role == "primary" else size(row.lag) if row.link_up else "no link"
     return row.node, row.role, lag, f"{row.keys:,}", size(row.memory), row.version, row.address, node

@@ -88,5 +88,5 @@ def _row(shard: ShardRow) -> Row:
 
 
 def _lag(row: MemberRow) -> Text:
-    words = "silent" if row.role == "silent" else "link down"
+    words = "unreachable" if row.role == "silent" else "link down"
     return Text(size(row.lag)) if row.link_up else Text(words, style=BAD)

@@ -19,7 +19,7 @@ def copy_work(name: str, info: Mapping[str, str]) -> Iterator[Work]:
         yield Work(f"{name} receives its copy", received, number(info, "master_sync_total_bytes"))
     if any(",state=wait_bgsave," in value for value in info.values()):
         # A server has one child at a time, so a copy may have to wait for a rewrite.
-        yield from _child_work(name, info, "sends a full copy")
+        yield from _child_work(name, info, "serves a full sync")
 
 
 def save_work(name: str, info: Mapping[str, str]) -> Iterator[Work]:

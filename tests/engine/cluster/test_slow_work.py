@@ -47,7 +47,7 @@ def test_a_wait_follows_a_copy_and_its_load(tmp_path, binary):
         context = replace(made.context(), clock=CopyClock(replica), progress=events.append)
         result = PhaseWait(made.topology, context).wait(Phase("copy", (), Until.WHOLE, 90.0), before, lambda: False)
         assert (result.unmet, replica.info("replication")["master_link_status"]) == ({}, "up")
-        assert any("sends a full copy (" in event.detail for event in events)
+        assert any("serves a full sync (" in event.detail for event in events)
         assert any("loads its copy (" in event.detail for event in events)
 
 

@@ -79,7 +79,7 @@ def test_a_copy_and_a_last_save_of_minutes_are_awaited_and_shown(tmp_path, mode)
         made.await_field(replica, "master_sync_in_progress", 1)
         slow_down(made.at(primary))
         result = made.must("apply", ".")
-        assert re.search(r"sends a full copy \([0-9,]+ of 20,00. keys, about .* left\)", result.err), result
+        assert re.search(r"serves a full sync \([0-9,]+ of 20,00. keys, about .* left\)", result.err), result
 
         slow_down(made.at(primary), save=140)
         result = made.must("stop", ".", "--allow", "stops-servers")

@@ -130,5 +130,5 @@ def test_the_price_offers_a_backlog_that_would_save_a_full_copy() -> None:
     views = {seat: replace(view, load=load) for seat, view in formed().servers.items()}
     state = but(formed(), servers=views, outdated={B: OLD})
     (advice,) = price(plan(wanted(), state), state).advice
-    assert advice.startswith("1 restarted replica will take a full copy: up to 20.0 MiB are written in a second")
+    assert advice.startswith("1 restarted replica will need a full sync: up to 20.0 MiB are written in a second")
     assert "first set repl-backlog-size to" in advice

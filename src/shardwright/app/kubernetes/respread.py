@@ -55,7 +55,7 @@ class MoveReplica(PlatformStep):
     keeps_volume: bool
 
     def __str__(self) -> str:
-        how = "with its volume" if self.keeps_volume and not self.pod.empty_dir else "with a new volume and a full copy"
+        how = "with its volume" if self.keeps_volume and not self.pod.empty_dir else "with a new volume and a full sync"
         return f"move the replica {self.pod.name} from node {self.pod.node} to an emptier one, {how}"
 
 

@@ -179,9 +179,7 @@ OPTIONS: Mapping[str, Option] = {
     "rebalance_primaries": Option(
         _SWITCH, "", "Spread primaries evenly over zones, racks and hosts, by manual failovers."
     ),
-    "rebalance_replicas": Option(
-        _SWITCH, "", "Swap replicas until each shard is in two zones. Each takes a full copy."
-    ),
+    "rebalance_replicas": Option(_SWITCH, "", "Swap replicas until each shard is in two zones. Each does a full sync."),
     "primary": Option(_TEXT, "SERVER", "Make this server the primary. In a cluster, only if copies differ."),
     "servers": Option(Kind(_servers, "list"), "SERVER", "Only these servers, Sentinels or hosts.", "all"),
     "bandwidth": Option(
@@ -243,12 +241,12 @@ OPTIONS: Mapping[str, Option] = {
     "recipients": Option(_FILE, "FILE", "Encrypt with age for the public keys in this file."),
     "signing_key": Option(_FILE, "FILE", "Sign the manifest with this private ssh key."),
     "group": Option(_TEXT, "NAME", "Let this group read the backup."),
-    "copy_to": Option(_TEXT, "PLACE", "Then copy it to restic:REPOSITORY or rclone:REMOTE:PATH."),
+    "copy_to": Option(_TEXT, "DEST", "Then copy it to restic:REPOSITORY or rclone:REMOTE:PATH."),
     "via": Option(
         _TEXT,
         "HOST",
         "This host makes the copy. Its place may be the host's backup directory.",
-        flag_help="This host makes the copy. PLACE may be its backup directory.",
+        flag_help="This host makes the copy. DEST may be its backup directory.",
     ),
     "keep_copies": Option(_COUNT, "N", "How many copies of restic or rclone stay.", "all"),
     "partial": Option(_SWITCH, "", "If shards are down, back up the others, as a partial backup."),

@@ -24,7 +24,7 @@ SECTIONS = {
     "import-live": ("import", "Import from running servers"),
     "reboot": ("restart", "Patch and reboot hosts"),
     "reconcile": ("helm", "The reconciler"),
-    "repository": ("engines", "Install the engine from its makers"),
+    "repository": ("engines", "Install the engine from upstream"),
     "rotating": ("users", "Change a password"),
     "selinux": ("systems", "SELinux and hardened hosts"),
     "settings": ("rolling", "Settings that need your consent"),

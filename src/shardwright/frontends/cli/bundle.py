@@ -25,7 +25,7 @@ def bundle() -> None:
 @click.option(
     "--repository",
     metavar="valkey|URL",
-    help="Take Valkey from its makers, or from a mirror of their site. Needs one series in --version.",
+    help="Take Valkey from its upstream repository, or from a mirror. Needs one series in --version.",
 )
 @click.option("--version", help="Version range. Default: what the suite has.")
 @click.option("--arch", help="x86_64 or aarch64. Default: this machine's.")

@@ -19,7 +19,7 @@ MODES = click.Choice(["cluster", "sentinel", "standalone"])
 
 @click.command()
 @click.argument("name", default="local")
-@click.option("--engine", type=ENGINES, help="Default: bundled on this machine; elsewhere, Valkey from its makers.")
+@click.option("--engine", type=ENGINES, help="Default: bundled on this machine; elsewhere, Valkey from upstream.")
 @click.option("--mode", type=MODES, default="cluster", show_default=True, help="standalone is one server.")
 @click.option("--platform", type=click.Choice(["hosts", "kubernetes"]), default="hosts", show_default=True)
 @click.option("--namespace", default="", help="On Kubernetes: namespace of the pods. Default: NAME.")

@@ -30,10 +30,10 @@ def recopy_hazards(
         view: what the primary reports.
         others: replicas of that primary that stay linked meanwhile.
     """
-    text = f"{difference}. A full copy replaces its data, and it may have the only copy of a key"
+    text = f"{difference}. A full sync replaces its data, and it may have the only copy of a key"
     if not others:
         text += f". Until the copy ends, {primary} has no replica"
     yield Hazard(HazardKind.RECOPIES_REPLICA, str(replica), text)
     if others < replicas_to_write(view.settings):
-        text = f"{primary} refuses writes (NOREPLICAS) until {replica} has its full copy: see min-replicas-to-write"
+        text = f"{primary} refuses writes (NOREPLICAS) until {replica} ends its full sync: see min-replicas-to-write"
         yield Hazard(HazardKind.PAUSES_WRITES, str(primary), text)

@@ -71,12 +71,12 @@ def with_takeover(refusal: Refusal, shards: Sequence[Recovery], *, is_only_way: 
     primaries = [recovery.shard.primary.name for recovery in shards if recovery.successor is None]
     hazards = [hazard for recovery in shards for hazard in (*recovery.hazards, *recovery.wait_hazards)]
 
-    remedy = "The other members can do without the silent ones" if primaries else "Replicas can take over"
+    remedy = "The other members can do without the unreachable ones" if primaries else "Replicas can take over"
     message = f"{refusal.error.message}\nno primary serves {count(len(shards), 'shard')}. {remedy}"
     if hazards:
         message += ":" + "".join(f"\n- {hazard.code}: {hazard.message}" for hazard in hazards)
     if promotion.raises_epochs_before:
-        message += "\nif the silent hosts still run, they then lose what they write meanwhile, in every shard"
+        message += "\nif the unreachable hosts still run, they then lose what they write meanwhile, in every shard"
 
     actions = []
     if promotion.heirs:
@@ -117,7 +117,7 @@ def with_kept_primary(refusal: Refusal, primary: Member) -> Refusal:
         return refusal
     hint = (
         f"{refusal.error.hint}. If that is not possible now, to keep {primary.name} as the primary, "
-        f"and give up what the silent hosts write meanwhile: {_DISCARD}"
+        f"and give up what the unreachable hosts write meanwhile: {_DISCARD}"
     )
     return Refusal(refusal.error.amended(hint=hint, offers_consent=True))
 

@@ -69,7 +69,7 @@ def backlog_advice(restarted: Iterable[Resync | None]) -> tuple[str, ...]:
         return ()
     most = max(late, key=lambda one: one.enough)
     return (
-        f"{count(len(late), 'restarted replica')} will take a full copy: up to {size(most.written)} are written in a "
+        f"{count(len(late), 'restarted replica')} will need a full sync: up to {size(most.written)} are written in a "
         f"second, and the backlog holds {size(most.backlog)}. To avoid that, first set repl-backlog-size to "
         f"{most.enough // 2**20 + 1}mb, and deploy",
     )

@@ -58,11 +58,11 @@ def loop_since(before: Mapping[Seat, ObservedServer], now: Mapping[Seat, ServerL
         begun = load.full_copies - earlier.full_copies
         broken = min(begun, load.cut_off - earlier.cut_off)
         if broken >= least:
-            copies = count(broken, "full copy", "full copies")
+            copies = count(broken, "full sync", "full syncs")
             return f"{seat} has broken off {copies} meanwhile, because the buffer for a replica was full"
         if not load.counts_cut_off and begun - max(1, load.attached) >= REPEATS:
             return (
-                f"{seat} has begun {begun} full copies meanwhile. If its log says 'output buffer limits', the buffer "
+                f"{seat} has begun {begun} full syncs meanwhile. If its log says 'output buffer limits', the buffer "
                 "for a replica was full"
             )
     return ""

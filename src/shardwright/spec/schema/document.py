@@ -255,7 +255,8 @@ class KubernetesSection(Section):
     resources: ResourcesSection = Field(default=ResourcesSection(), description="requests and limits")
     sidecarResources: ResourcesSection = Field(default=ResourcesSection(), description="those of other containers")
     healAfter: Annotated[int, _between(0, 604_800, "heal-after-out-of-range", "seconds")] = Field(
-        default=0, description="seconds after which the members of a silent node are made again elsewhere; 0: never"
+        default=0,
+        description="seconds after which the members of an unreachable node are recreated elsewhere; 0: never",
     )
     retireAfter: Annotated[int, _between(0, 604_800, "heal-after-out-of-range", "seconds")] = Field(
         default=0, description="seconds after which an evicted member gives up its volume on a drained node; 0: never"

@@ -127,7 +127,7 @@ class BackupStatus:
             return replace(finding, hint=hint)
         if self.listing is None:
             return replace(finding, message=f"no job has found a backup in {self.schedule.place} yet", hint=hint)
-        lasting = "see that cluster.backup.to is not in the pod's /tmp, and that no option names another place"
+        lasting = "see that cluster.backup.to is not in the pod's /tmp, and that no option names another destination"
         return replace(finding, hint=f"{lasting}. Then, {hint}")
 
     def _failure(self, kind: str, since: float) -> Finding | None:

@@ -38,7 +38,7 @@ def _shard(shard: Shard, state: ClusterState) -> Iterator[Finding]:
     if primary is None:
         hint = f"bring its servers back: {remedies(map(state.silences.get, shard.members))}"
         if any(member in state.nodes for member in shard.members):
-            hint = "wait 30 seconds: a replica normally takes over. If none does, start the silent servers, and deploy"
+            hint = "wait 30 seconds: a replica normally takes over. If none does, start the unreachable servers, and deploy"
         yield Finding(
             "shard-without-primary", Severity.ERROR, shard.name, f"no member of {shard.name} owns slots", hint
         )
@@ -50,7 +50,7 @@ def _shard(shard: Shard, state: ClusterState) -> Iterator[Finding]:
             continue
         if node is None:
             hint = remedy(state.silences.get(member))
-            problem: _Problem | None = "replica-missing", f"of {shard.name} is silent", hint
+            problem: _Problem | None = "replica-missing", f"of {shard.name} does not answer", hint
         else:
             problem = _problem(node, primary, state)
         if problem is not None:

@@ -133,7 +133,7 @@ def _offsets(seats: Collection[Seat], context: WaitContext) -> dict[Seat, int]:
 def _hazard(primary: Seat, rate: float, seconds: float, capacity: float) -> Hazard:
     enough = int(RESERVE * rate * seconds) // 2**20 + 1
     text = (
-        f"a restarted replica of {primary} may never get its full copy: that takes about {duration(seconds)}, clients "
+        f"a restarted replica of {primary} may never finish its full sync: that takes about {duration(seconds)}, clients "
         f"write {size(round(rate))} a second, and the copy is cut off after {size(round(capacity))} of writes. Wait for "
         f'fewer writes; or, if the servers have that much memory to spare, set {OUTPUT_LIMITS}: "replica {enough}mb 0 0" '
         f"under settings, and run  shardwright deploy {ENVIRONMENT}"

@@ -144,7 +144,9 @@ class PhaseRunner:
         wait = Wait(context.clock, UNLINK_LIMIT, 0.5, progress=context.progress, phase=progress.name)
         if detail := wait.still_missing(lambda: still_linked(observe(self.topology, context.transport), lost)):
             progress.result = detail
-            hint = "if that replica runs, stop it; a primary drops a silent one after repl-timeout. Then run again"
+            hint = (
+                "if that replica runs, stop it; a primary drops an unreachable one after repl-timeout. Then run again"
+            )
             raise timed_out(progress.name, UNLINK_LIMIT, detail, hint)
 
     def _await_end(self, phase: Phase, before: State, progress: PhaseProgress) -> None:

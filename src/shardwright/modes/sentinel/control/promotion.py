@@ -136,7 +136,7 @@ def _force_failover(topology: Topology, context: RunContext, seat: Seat, state: 
                     done.update(phase.steps)
             progress.tell(refusal or f"{seat} is not the primary yet")
         progress.result = refusal
-        hint = "take the silent hosts out of cluster.yml, and deploy: that needs no Sentinel to choose a replica"
+        hint = "take the unreachable hosts out of cluster.yml, and deploy: that needs no Sentinel to choose a replica"
         raise timed_out(phase.name, phase.limit, f"{sentinel} says {refusal or 'OK'}", hint)
 
 

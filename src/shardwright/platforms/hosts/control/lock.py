@@ -304,7 +304,7 @@ def lock_lost() -> PlanError:
     """The error of a run that no longer holds the lock."""
     return PlanError(
         "lock-lost",
-        f"this run has lost the cluster's lock: its connection has closed, or was silent for {SILENCE_SECONDS} s",
+        f"this run has lost the cluster's lock: its connection closed, or did not answer for {SILENCE_SECONDS} s",
         hint="run the same command again: it continues from here, unless another run has the lock",
     )
 

@@ -10,7 +10,7 @@ from shardwright.platforms.hosts.state.model import HostState
 USER_NAMESPACES = "/proc/sys/user/max_user_namespaces"
 HUGE_PAGES = "/sys/kernel/mm/transparent_hugepage/enabled"
 _RISKS = {
-    "vm.overcommit_memory": "saves and full copies to replicas can fail when memory is short",
+    "vm.overcommit_memory": "saves and full syncs to replicas can fail when memory is short",
     "vm.swappiness": "data that is swapped out stalls clients",
     "net.core.somaxconn": "connections can be dropped when many clients connect at once",
 }

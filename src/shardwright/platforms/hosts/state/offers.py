@@ -154,7 +154,7 @@ def _ways(engine: EngineInstall, state: HostState) -> Iterator[str]:
     if not offered:
         yield from (f"enable the repository with {_described(release)}" for release in _fitting(engine, state)[-1:])
     if maker := _from_maker(engine, state):
-        yield f"engine: {maker}, for the makers' packages"
+        yield f"engine: {maker}, for the upstream packages"
     if usable := [version for version in offered if engine_of(product).supports(version)]:
         newest = max(usable)
         yield f'engine: {{product: {product}, version: "{newest.major}.{newest.minor}"}}'
