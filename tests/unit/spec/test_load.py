@@ -42,6 +42,20 @@ def problems(text: str, **env: str) -> list[tuple[str, str, int]]:
     return [(p.code, p.path, p.line) for p in caught.value.problems]
 
 
+@pytest.mark.parametrize("time", ["03:00", "22:30"])
+def test_the_time_of_a_backup_needs_no_quotes(time: str) -> None:
+    spec, _ = loads(f"{MINIMAL}backup: {{to: /backups, at: {time}}}\n", env={"PASSWORD": PASSWORD})
+    assert (
+        spec.backup == loads(f'{MINIMAL}backup: {{to: /backups, at: "{time}"}}\n', env={"PASSWORD": PASSWORD})[0].backup
+    )
+
+
+@pytest.mark.parametrize("time", ["3:00", "24:00", "03:00:00"])
+def test_a_wrong_time_without_quotes_is_refused_as_a_time(time: str) -> None:
+    found = problems(f"{MINIMAL}backup: {{to: /backups, at: {time}}}\n", PASSWORD=PASSWORD)
+    assert [code for code, _, _ in found] == ["time-malformed"]
+
+
 def test_every_field_arrives(tmp_path: Path) -> None:
     (tmp_path / "cluster.yml").write_text(FULL)
     common = {"port": 2222, "key": str(tmp_path / "keys/id"), "known_hosts": "/etc/hosts", "jump": "gate"}

@@ -3,7 +3,8 @@
 Imports no YAML library. Two kinds of scalars are rejected, with the quoted form as a hint: those that YAML 1.1 and 1.2
 read differently (`no`, `0640`, `1_000`, `22:30`), and numbers that would lose their text (`7.10`). A guess would
 sometimes be wrong.
-One exception: `yes` and `no` are allowed as values of settings, because servers use these words.
+Two exceptions: `yes` and `no` are allowed as values of settings, because servers use these words. And `backup.at`
+takes only a time of day, so `22:30` has one meaning there.
 """
 
 from __future__ import annotations
@@ -81,7 +82,7 @@ def read_plain(text: str, path: tuple[str | int, ...] = ()) -> Read:
         return Read(text in _TRUE)
     if _WORDS.fullmatch(text):
         return _word(text, path)
-    if len(text) > _LONGEST_NUMBER:
+    if len(text) > _LONGEST_NUMBER or path == ("backup", "at"):
         return Read(text)
     if _DECIMAL.fullmatch(text):
         return Read(int(text)) if len(text) <= MAX_DIGITS else Read(text)
