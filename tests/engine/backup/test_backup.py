@@ -178,6 +178,8 @@ def test_a_drill_proves_a_backup_in_a_cluster_that_is_gone_afterwards(
         "backup", "drill", str(site.directory), "--from", str(folder.parent), "--reports", str(tmp_path / "reports")
     )
     assert (done.exit_code, "16,384 of 16,384 slots served" in done.stdout) == (0, True), done.output
+    reported = done.output + (tmp_path / "reports/latest.json").read_text()
+    assert [code for code in ("host-loss-fatal", "version-insecure") if code in reported] == [], done.output
     recorded = json.loads((tmp_path / "reports/ledger.jsonl").read_text())["run"]
     assert (recorded["command"], recorded["cluster"], recorded["verdict"]) == ("backup-drill", "source", "proved")
     assert folder.name in (tmp_path / "reports/latest.xml").read_text()

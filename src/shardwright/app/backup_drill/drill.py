@@ -23,6 +23,7 @@ from shardwright.app.backup.local_engine import engine_of_program, local_engine,
 from shardwright.app.backup.owner import owner_without_session
 from shardwright.app.backup_drill.fit import RebuildForecast, forecast_rebuild
 from shardwright.app.environment import Environment
+from shardwright.app.health.proof import with_report
 from shardwright.app.request import Request
 from shardwright.app.restore.keys import key_copy, key_writers, load_functions, loaded
 from shardwright.app.run import Outcome, run_stages
@@ -60,6 +61,8 @@ from shardwright.spec.load import loads
 SHARDS = 3
 PORTION = 128 << 20
 """About how many bytes of keys the throw-away cluster holds at a time."""
+_FOR_LASTING_SERVERS = ("host-loss-fatal", "version-insecure", "version-faulty")
+"""Advice that would be about the throw-away cluster, but reads as if it were about the user's deployment."""
 SPEC = """\
 name: {name}
 engine: {engine}
@@ -102,9 +105,11 @@ def drill_backup(environment: Environment, place: Place, request: Request, progr
                     text = f"{count(restored.keys, 'key')} of {backup.name}, made {backup.made}, were restored"
                     text += f" in {duration(measured.seconds)}{restored.remarks}; {rebuild}"
                     finding = Finding("restored", Severity.INFO, backup.cluster, text)
-                    session.proof = session.mode.verify(
+                    result = session.mode.verify(
                         context, extra_findings=(finding, *passed_over, *rebuild.findings, *_indexes(backup))
                     )
+                    findings = tuple(one for one in result.report.findings if one.code not in _FOR_LASTING_SERVERS)
+                    session.proof = with_report(result, replace(result.report, findings=findings))
 
             session = Session(made, HostsPlatform(), request, progress, wording=for_command_line)
             outcome = run_stages(session, (restore_and_verify,))

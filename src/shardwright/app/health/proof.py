@@ -54,7 +54,7 @@ def prove(
     report = with_unfinished_run_first(with_silence_causes(session.platform, report))
     if session.down:
         report = with_down_members(report)
-    session.proof = _Proof(report, result.changed, result.fingerprint, result.steps, result.identities)
+    session.proof = with_report(result, report)
 
 
 def _new_ca(session: Session, report: Report) -> Iterator[Finding]:
@@ -74,3 +74,8 @@ def _new_ca(session: Session, report: Report) -> Iterator[Finding]:
     if report.healthy:
         with suppress(OSError):  # then the next deploy says it again
             mark.unlink()
+
+
+def with_report(result: RunResult, report: Report) -> RunResult:
+    """The same result of any mode, with another report."""
+    return _Proof(report, result.changed, result.fingerprint, result.steps, result.identities)
