@@ -30,7 +30,7 @@ options:
     description: Spread primaries evenly over zones, racks and hosts, by manual failovers.
     type: bool
   rebalance_replicas:
-    description: Swap replicas until each shard is in two zones. Each takes a full copy.
+    description: Swap replicas until each shard is in two zones. Each does a full sync.
     type: bool
   primary:
     description: Make this server the primary. In a cluster, only if copies differ.
