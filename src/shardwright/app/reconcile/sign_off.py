@@ -80,5 +80,5 @@ def removal_hint(namespace: str, cluster: str) -> str:
     return (
         "during an upgrade, wait for the next reconciler. Otherwise install, enable or resume the chart again, and it "
         f"takes them over. To delete the servers AND THEIR DATA:  {delete} {kinds} -l {MARK}={cluster} && "
-        f"{delete} --ignore-not-found configmap {status_name(cluster)} {record_name(cluster)}"
+        f"{delete} configmap {status_name(cluster)} {record_name(cluster)}"
     )
