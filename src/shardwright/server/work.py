@@ -17,7 +17,8 @@ def copy_work(name: str, info: Mapping[str, str]) -> Iterator[Work]:
         yield Work(title, number(info, "loading_loaded_bytes"), number(info, "loading_total_bytes"))
     elif is_copying and (received := number(info, "master_sync_read_bytes")):
         yield Work(f"{name} receives its copy", received, number(info, "master_sync_total_bytes"))
-    if any(",state=wait_bgsave," in value for value in info.values()):
+    # Redis 8 has a state of its own for a replica that gets the snapshot over a second connection.
+    if any(",state=wait_bgsave," in value or ",state=send_bulk_and_stream," in value for value in info.values()):
         # A server has one child at a time, so a copy may have to wait for a rewrite.
         yield from _child_work(name, info, "serves a full sync")
 
