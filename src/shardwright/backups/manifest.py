@@ -101,13 +101,16 @@ def from_json(text: str) -> BackupSet:
 
 def owner_fields(owner: Owner) -> dict[str, Any]:
     """Return the stored form of a deployment. The digest is for `receive_set.sh`, which can't compare the rest."""
-    return {
+    fields = {
         "digest": owner.digest,
         "servers": dict(owner.servers),
         "hosts_file": owner.file,
         "namespace": owner.namespace,
         "kubernetes": owner.kubernetes,
     }
+    if owner.signer:
+        fields["kubernetes_signer"] = owner.signer
+    return fields
 
 
 def read_owner(cluster: str, fields: Mapping[str, Any] | None) -> Owner | None:
@@ -115,7 +118,8 @@ def read_owner(cluster: str, fields: Mapping[str, Any] | None) -> Owner | None:
     if fields is None:
         return None
     servers = {str(seat): str(address) for seat, address in dict(fields["servers"]).items()}
-    return Owner(cluster, servers, str(fields["hosts_file"]), str(fields["namespace"]), str(fields["kubernetes"]))
+    kubernetes, signer = str(fields["kubernetes"]), str(fields.get("kubernetes_signer", ""))
+    return Owner(cluster, servers, str(fields["hosts_file"]), str(fields["namespace"]), kubernetes, signer)
 
 
 def note_to_json(shard: ShardSnapshot, basis: str) -> str:

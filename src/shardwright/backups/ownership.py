@@ -27,7 +27,10 @@ def without_foreign(sets: Iterable[ListedSet], owner: Owner) -> Iterator[ListedS
         if listed.owner is None:
             yield listed
         elif owner.matches(listed.owner) or earlier.matches(listed.owner):
-            earlier = replace(owner, servers=listed.owner.servers)
+            earlier = replace(earlier, servers=listed.owner.servers)
+            # Sets of 0.5 name no signer. This one shows which certificates the deployment had before a renewal.
+            if owner.shares_signer(listed.owner):
+                earlier = replace(earlier, kubernetes=listed.owner.kubernetes)
             yield listed
 
 
@@ -53,7 +56,8 @@ def is_named_by(owner: Owner, name: str) -> bool:
 def may_delete(owner: Owner, listed: ListedSet, now: str) -> bool:
     """Whether `owner` may delete a set of `without_foreign`. `now` is a time as in the name of a set."""
     if listed.has_manifest:
-        return listed.owner is not None and listed.owner.kubernetes == owner.kubernetes
+        # If only one of them knows its Kubernetes cluster, their match is a guess.
+        return listed.owner is not None and bool(listed.owner.kubernetes) == bool(owner.kubernetes)
     # Another deployment may be writing it: with one spec, both back up at the same time.
     oldest = (datetime.fromisoformat(now) - ABANDONED).strftime(TIME_FORMAT)
     return is_named_by(owner, listed.folder.name) or time_of(listed.folder.name) < oldest

@@ -24,6 +24,8 @@ class Owner:
             addresses.
         namespace: that of its pods.
         kubernetes: a digest of the CA of their Kubernetes cluster.
+        signer: on OpenShift, a digest of the API server's own CA. There, `kubernetes` also covers the certificate of
+            the ingress, and changes with each renewal.
     """
 
     cluster: str
@@ -31,6 +33,7 @@ class Owner:
     file: str = ""
     namespace: str = ""
     kubernetes: str = ""
+    signer: str = ""
 
     @property
     def digest(self) -> str:
@@ -49,7 +52,12 @@ class Owner:
             return False
         if self.servers or other.servers:
             return self.shares_servers(other) and _same_file(self.file, other.file)
-        return _agree(self.namespace, other.namespace) and _agree(self.kubernetes, other.kubernetes)
+        same_kubernetes = _agree(self.kubernetes, other.kubernetes) or self.shares_signer(other)
+        return _agree(self.namespace, other.namespace) and same_kubernetes
+
+    def shares_signer(self, other: Owner) -> bool:
+        """Whether both are known to be in the same OpenShift cluster."""
+        return bool(self.signer) and self.signer == other.signer
 
     def shares_servers(self, other: Owner) -> bool:
         """Whether most servers of the smaller one are in the larger one. A host may move between deployments."""
@@ -65,7 +73,8 @@ class Owner:
         if self.servers:
             addresses = listed(self.servers.values())
             return f"{self.file} ({addresses})" if self.file else addresses
-        return f"namespace {self.namespace or '(unknown)'} in Kubernetes cluster {self.kubernetes or '(unknown)'}"
+        kubernetes = self.signer or self.kubernetes
+        return f"namespace {self.namespace or '(unknown)'} in Kubernetes cluster {kubernetes or '(unknown)'}"
 
 
 def _agree(one: str, other: str) -> bool:

@@ -8,6 +8,7 @@ from pathlib import Path
 
 import pytest
 from tests.kit.backups.written_sets import write_set
+from tests.kit.projects.certificates import openssl
 
 from shardwright.app.backup.chosen_set import chosen_set
 from shardwright.app.backup.freshness import observe
@@ -42,6 +43,9 @@ OWNERS = {
     "pods": Owner("cache", namespace="redis", kubernetes="a"),
     "other-namespace": Owner("cache", namespace="staging", kubernetes="a"),
     "other-kubernetes": Owner("cache", namespace="redis", kubernetes="b"),
+    "openshift": Owner("cache", namespace="redis", kubernetes="a", signer="s"),
+    "renewed": Owner("cache", namespace="redis", kubernetes="c", signer="s"),
+    "other-openshift": Owner("cache", namespace="redis", kubernetes="b", signer="t"),
     "no-login": Owner("cache", namespace="redis"),
 }
 STORED = """{"digest": "0", "servers": {"host-1:6379": "192.0.2.1:6379"}, "hosts_file": "hosts/all.py",
@@ -79,6 +83,8 @@ def keep_one(newest: Path) -> list[str]:
         ("production staging", "grown", 0, True),
         ("staging production", "replaced", 1, False),
         ("production replaced replaced-again", "new", 2, True),
+        ("other-openshift pods openshift", "renewed", 2, False),
+        ("other-kubernetes pods", "openshift", 1, False),
         ("production", "pods", 0, True),
         ("pods other-namespace other-kubernetes", "pods", 0, True),
         ("old:pods pods other-namespace", "no-login", 1, True),
@@ -138,6 +144,7 @@ def test_an_empty_staging_has_not_lost_the_keys_of_production(tmp_path: Path) ->
         ("production replaced replaced-again", [2]),
         ("pods other-namespace other-kubernetes production pods", [1, 2, 3, 4]),
         ("pods no-login no-login", [0, 2]),
+        ("other-kubernetes pods no-login openshift other-openshift renewed", [0, 2, 4, 5]),
     ],
 )
 def test_keep_deletes_only_own_backups(tmp_path: Path, sets: str, left: list[int]) -> None:
@@ -193,6 +200,24 @@ def test_a_drill_without_a_login_knows_its_kubernetes_by_a_variable(
     assert owner_without_session(environment) == OWNERS["no-login"]
     monkeypatch.setenv("SHARDWRIGHT_KUBERNETES_CA", "abc\n")
     assert owner_without_session(environment) == replace(OWNERS["pods"], kubernetes="ba7816bf8f01")
+
+
+@pytest.mark.parametrize(
+    ("first", "same"), [("/OU=openshift/CN=kube-apiserver-lb-signer", True), ("/O=Example/CN=Company Root", False)]
+)
+def test_only_on_openshift_the_first_certificate_tells_the_cluster(tmp_path, monkeypatch, first, same):
+    def certificate(subject):
+        return openssl("req", "-x509", "-newkey", "ed25519", "-nodes", "-keyout", tmp_path / "key", "-subj", subject)
+
+    def owner(bundle):
+        monkeypatch.setenv("SHARDWRIGHT_KUBERNETES_CA", bundle)
+        pods = {"image": "valkey:9", "namespace": "redis"}
+        spec = {"name": "cache", "engine": "valkey", "platform": "kubernetes", "kubernetes": pods}
+        return owner_without_session(read(spec | {"security": {"open": True}}))
+
+    signer, ingress = certificate(first), certificate("/CN=*.apps.example.com")
+    assert owner(signer + ingress).matches(owner(signer + certificate("/CN=*.apps.example.com"))) == same
+    assert not owner(signer + ingress).matches(owner(certificate(first) + ingress))
 
 
 @pytest.mark.parametrize(("folder", "top"), [("inventories/staging", "inventories"), ("redis/staging", ".git")])

@@ -4,7 +4,9 @@ from __future__ import annotations
 
 import hashlib
 import os
+import re
 import socket
+from base64 import b64decode
 from contextlib import closing, suppress
 from functools import partial
 from ipaddress import ip_address
@@ -26,6 +28,8 @@ CA_VARIABLE = "SHARDWRIGHT_KUBERNETES_CA"
 """Gives the content of `ROOT_CA` to the pod of a drill, which has no login for the API server."""
 ROOT_CA = "kube-root-ca.crt"
 """Kubernetes puts this ConfigMap into each namespace. Unlike the CA of a kubeconfig, it is the same for all users."""
+_OPENSHIFT_UNIT = re.compile(rb"\x06\x03\x55\x04\x0b[\x0c\x13]\x09openshift")
+"""OU=openshift in DER. A strict parser would warn of the CAs with serial number 0 that many clusters have."""
 
 
 def owner_of(environment: Environment, platform: Platform) -> Owner:
@@ -49,7 +53,7 @@ def owner_without_session(environment: Environment) -> Owner:
     if pods is None:
         return _on_hosts(environment)
     if authority := os.environ.get(CA_VARIABLE):
-        return Owner(name, namespace=pods.namespace, kubernetes=_digest(authority))
+        return _in_namespace(name, pods.namespace, authority)
     from shardwright.platforms.kubernetes.control.client.api import Api  # hosts don't need its imports
     from shardwright.platforms.kubernetes.control.client.kubeconfig import login
 
@@ -64,7 +68,24 @@ def _in_pods(name: str, api: Api) -> Owner:
 
     config_map = if_allowed(partial(api.get, "ConfigMap", ROOT_CA)) or {}
     fields = config_map.get("data") or {}
-    return Owner(name, namespace=api.namespace, kubernetes=_digest(fields.get("ca.crt", "")))
+    return _in_namespace(name, api.namespace, fields.get("ca.crt", ""))
+
+
+def _in_namespace(name: str, namespace: str, authority: str) -> Owner:
+    return Owner(name, namespace=namespace, kubernetes=_digest(authority), signer=_digest(_openshift_signer(authority)))
+
+
+def _openshift_signer(authority: str) -> str:
+    """The first certificate, if OpenShift has made it for this cluster; else empty.
+
+    OpenShift lists the CAs of the API server before the certificates of the ingress (`manageServiceAccountCABundle` in
+    cluster-kube-controller-manager-operator). Elsewhere, the first may be a company's root, which many clusters share.
+    """
+    first = authority.partition("-----END CERTIFICATE-----")[0].partition("-----BEGIN CERTIFICATE-----")[2]
+    try:
+        return first if _OPENSHIFT_UNIT.search(b64decode(first)) else ""
+    except ValueError:
+        return ""
 
 
 def _digest(authority: str) -> str:
