@@ -15,7 +15,7 @@ from shardwright.platforms.kubernetes.control.client.api import Api
 from shardwright.platforms.kubernetes.control.pods.readiness import Readiness
 from shardwright.platforms.kubernetes.control.pods.refresh_files import refresh_files
 from shardwright.platforms.kubernetes.control.pods.watch_pods import PodWait
-from shardwright.platforms.kubernetes.pods import PodState
+from shardwright.platforms.kubernetes.pods import PodState, remedy
 
 SPACE = "/api/v1/namespaces/pods"
 CREATING = {"waiting": {"reason": "ContainerCreating"}}
@@ -53,7 +53,7 @@ def pod(state: dict[str, Any], last: dict[str, Any]) -> dict[str, Any]:
             None,
             "kubectl logs -n pods one",
         ),
-        (None, {}, ("FailedCreate", FULL), "quota refuse the pod"),
+        (None, {}, ("FailedCreate", FULL), "a higher quota"),
     ],
     ids=["FailedMount", "ImagePullBackOff", "OOMKilled", "CrashLoopBackOff", "FailedCreate"],
 )
@@ -222,3 +222,17 @@ def test_a_pod_is_withdrawn_until_the_nodes_have_stopped_using_it(ready_from: fl
         )
     assert commands == [("one-0", "withdraw")]
     assert 12 <= clock.now() - began <= 14
+
+
+@pytest.mark.parametrize(
+    ("words", "field"),
+    [
+        ("failed quota: team: must specify limits.cpu for: server", "resources"),
+        ("exceeded quota: team, requested: limits.memory=2Gi, used: limits.memory=1Gi", "resources"),
+        ("maximum cpu usage per Container is 1, but limit is 2", "resources"),
+        ("exceeded quota: team, requested: requests.storage=8Gi, used: requests.storage=0", "storage.size"),
+        ('violates PodSecurity "restricted:latest": runAsUser=0', "securityContext"),
+    ],
+)
+def test_the_hint_for_a_refused_pod_names_the_field_that_the_rule_is_about(words: str, field: str) -> None:
+    assert f"kubernetes.{field}" in remedy("FailedCreate", f'pods "one-0" is forbidden: {words}', "pods", "one-0")

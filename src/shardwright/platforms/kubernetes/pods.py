@@ -30,7 +30,7 @@ HOPELESS = {
     "CrashLoopBackOff": "fix the error that the server reports;  kubectl logs {pod} -c server  has more",
     "RunContainerError": "kubectl describe pod {pod}",
     "OOMKilled": "raise kubernetes.resources.limits.memory, or lower settings.maxmemory",
-    "FailedCreate": "the namespace's rules or quota refuse the pod: change them, or cluster.yml (for user IDs: "
+    "FailedCreate": "the namespace's rules refuse the pod: change them, or cluster.yml (for user IDs: "
     "kubernetes.securityContext)",
 }
 """Reasons that don't go away by waiting, and what to do. ``{pod}`` stands for namespace and name."""
@@ -54,6 +54,11 @@ _VOLUME_ELSEWHERE = (
     "it, set kubernetes.retireAfter; if it is dead, give it the taint node.kubernetes.io/out-of-service. A deploy with the "
     "ClusterRole (clusterRole: true in Helm) then replaces the volume"
 )
+_COMPUTE_RULE = re.compile(
+    r"failed quota: .* must specify|exceeded quota: .*\b(cpu|memory|ephemeral-storage)="
+    r"|(usage|ratio) per (Container|Pod)|must be less than or equal to \S+ limit"
+)
+_STORAGE_RULE = re.compile(r"exceeded quota: .*requests\.storage=|usage per PersistentVolumeClaim")
 _VOLUME_AFFINITY = re.compile("volume node affinity|PersistentVolume's node affinity")
 _OWN_DEMANDS = re.compile("Insufficient|Too many pods|Pod's node affinity|anti-affinity")
 """Why a working node turns down the pod whose volume it has. All other nodes then name the volume."""
@@ -244,7 +249,22 @@ def remedy(reason: str, words: str, namespace: str, pod: str) -> str:
         return _KEPT_APART
     if reason == "FailedScheduling" and _VOLUME_AFFINITY.search(words) and not _OWN_DEMANDS.search(words):
         return _VOLUME_ELSEWHERE
+    resources = "kubernetes.resources (for other containers than the server: kubernetes.sidecarResources)"
+    if reason == "FailedCreate" and (hint := quota_remedy(words, namespace, resources)):
+        return hint
     return (HOPELESS | SLOW).get(reason, "kubectl describe pod {pod}").replace("{pod}", f"-n {namespace} {pod}")
+
+
+def quota_remedy(words: str, namespace: str, resources: str) -> str:
+    """What to do if `words` are those of a ResourceQuota or a LimitRange; else empty. `resources` names the field."""
+    rules = f"kubectl describe -n {namespace} quota,limits"
+    if _COMPUTE_RULE.search(words):
+        return f"set requests and limits in {resources} that the namespace allows:  {rules}"
+    if _STORAGE_RULE.search(words):
+        return f"set a kubernetes.storage.size that the namespace allows:  {rules}"
+    if "exceeded quota" in words:
+        return f"make room in the namespace, or ask for a higher quota:  {rules}"
+    return ""
 
 
 def last_warnings(events: Iterable[Object]) -> dict[str, tuple[str, str]]:

@@ -7,6 +7,7 @@ from dataclasses import replace
 from shardwright.backups.job_result import JobResult, read_result
 from shardwright.model.report import Finding, Severity
 from shardwright.platforms.kubernetes.jobs import OUT_OF_MEMORY, JobState
+from shardwright.platforms.kubernetes.pods import quota_remedy
 
 START_LIMIT = 300.0
 """Seconds for the pod of a job to get its node, its volume and its image."""
@@ -33,7 +34,8 @@ def failure_of(job: JobState, namespace: str, *, late: bool) -> JobResult | None
     if job.failure:
         return _failed(job, f"was given up: {job.failure}", describe)
     if late and not job.running:
-        return _failed(job, f"does not start: {job.obstacle or 'Kubernetes gives no reason'}", describe)
+        hint = quota_remedy(job.obstacle, namespace, "backups.resources") or describe
+        return _failed(job, f"does not start: {job.obstacle or 'Kubernetes gives no reason'}", hint)
     return None
 
 
