@@ -71,6 +71,17 @@ shardwright/job: {{ .job }}
 app.kubernetes.io/component: backup
 {{- end -}}
 
+{{/* /etc/passwd for the jobs; empty if that of the image will do. ssh-keygen refuses a user ID that it does not find there. */}}
+{{- define "shardwright.passwd" -}}
+{{- $options := list (.Values.cluster.backup).options (.Values.cluster.backup).drill_options (.Values.restore).options -}}
+{{- $user := int64 (.Values.podSecurityContext).runAsUser -}}
+{{- $needed := and $user (ne $user 999) (regexMatch "signing[-_]key|signers" (toJson $options)) -}}
+{{- range (include "shardwright.jobStorage" . | fromJson).mounts -}}
+  {{- if eq (clean .mountPath) "/etc/passwd" }}{{ $needed = false }}{{ end -}}
+{{- end -}}
+{{- if $needed }}{{ printf "shardwright:x:%d:%d::/tmp:/bin/sh\n" $user $user }}{{ end -}}
+{{- end -}}
+
 {{/* Takes root, name, command; tmp, the name of its temporary volume; and engine, whether it gets that of the servers. */}}
 {{- define "shardwright.jobContainer" -}}
 {{- $values := .root.Values -}}
@@ -80,6 +91,9 @@ app.kubernetes.io/component: backup
 {{- $rootCa := dict "configMapKeyRef" (dict "name" "kube-root-ca.crt" "key" "ca.crt" "optional" true) -}}
 {{- $authority := dict "name" "SHARDWRIGHT_KUBERNETES_CA" "valueFrom" $rootCa -}}
 {{- $mounts := list (dict "name" "spec" "mountPath" "/etc/shardwright" "readOnly" true) (dict "name" .tmp "mountPath" "/tmp") -}}
+{{- if include "shardwright.passwd" .root -}}
+  {{- $mounts = append $mounts (dict "name" "spec" "mountPath" "/etc/passwd" "subPath" "passwd" "readOnly" true) -}}
+{{- end -}}
 {{- $env := list $result $authority -}}
 {{- if .engine -}}
   {{- $env = append $env (dict "name" "SHARDWRIGHT_ENGINE_COPY" "value" "/shardwright-engine") -}}

@@ -10,6 +10,9 @@ metadata:
 data:
   cluster.yml: | {{- include "shardwright.spec" . | nindent 4 }}
   copy-engine.sh: | {{- .Files.Get "copy-engine.sh" | trim | nindent 4 }}
+  {{- with include "shardwright.passwd" . }}
+  passwd: {{ quote . }}
+  {{- end }}
 ---
 # The reconciler creates the claim: Helm would wait for it to be bound, and a GitOps tool might prune it.
 apiVersion: rbac.authorization.k8s.io/v1
@@ -21,7 +24,13 @@ metadata:
 rules:
   - apiGroups: [batch]
     resources: [jobs]
-    verbs: [list{{ if (.Values.restore).from }}, create, delete{{ end }}]
+    verbs: [list{{ if (.Values.restore).from }}, create{{ end }}]
+  {{- if (.Values.restore).from }}
+  - apiGroups: [batch]
+    resources: [jobs]
+    resourceNames: [{{ $cluster }}-restore]
+    verbs: [delete]
+  {{- end }}
   {{- if ((.Values.backups).claim).size }}
   - apiGroups: [""]
     resources: [persistentvolumeclaims]

@@ -164,7 +164,7 @@ def test_backups_change_only_their_lock_and_read_only_the_secrets_of_their_clust
     (names,) = (rule["resourceNames"] for rule in rules if "secrets" in rule["resources"])
     assert {*names} == {"cache", "cache.password-history", "login", "old", "shop", secret}
     lacking = [rule for rule in rules_of(objects, "cache-reconciler") if rule not in rules_of(objects, "cache-restore")]
-    assert [rule["resources"] for rule in lacking] == [["jobs"], ["persistentvolumeclaims"]]
+    assert [rule["resources"] for rule in lacking] == [["jobs"], ["jobs"], ["persistentvolumeclaims"]]
 
 
 @pytest.mark.parametrize(
@@ -196,3 +196,13 @@ def test_a_drill_gets_the_engine_and_the_modules_of_the_servers(ids: str, user: 
     assert engine["command"][-4:] == [f"{known}/rejson.so", "/opt/a.so", f"{known}/redisbloom.so", "/opt/b.so"]
     assert drill["imagePullSecrets"] == [{"name": "registry"}]
     assert "valkey:9" not in json.dumps(backup)
+
+
+@pytest.mark.parametrize(("more", "volume"), [("{}", "spec"), (mounted("/etc/passwd", "configMap: {name: mine}"), "v")])
+def test_jobs_that_sign_know_their_user(more: str, volume: str) -> None:
+    signs = "{podSecurityContext: {runAsUser: 1000650000}, cluster: {backup: {options: [--signing-key=/key]}}}"
+    objects = rendered(to("restic:"), signs, more)
+    for job in of_kind(objects, "CronJob"):
+        mounts = pod_template(job)["spec"]["initContainers"][-1]["volumeMounts"]
+        assert [mount["name"] for mount in mounts if mount["mountPath"] == "/etc/passwd"] == [volume]
+    assert (":x:1000650000:" in json.dumps(objects)) == (volume == "spec")

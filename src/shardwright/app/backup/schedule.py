@@ -110,6 +110,9 @@ def cron_job_files(environment: Environment, image: str) -> dict[str, str]:
         "namespace": pods.namespace if pods else "",
     }
     there["security"] = pod_security(pods.security) if pods else pod_security()
+    schedule = schedule_of(environment)
+    options = (*schedule.options, *schedule.drill_options)
+    there["signs"] = any(word.startswith(("--signing-key", "--signers")) for word in options)
     there["engine"] = None
     if pods is not None and pods.image:
         from shardwright.platforms.kubernetes.trial_pod import copy_command  # hosts don't need its imports

@@ -106,7 +106,10 @@ def _too_slow(program: str, error: subprocess.TimeoutExpired) -> ApplyError:
 def _failed(program: str, output: bytes) -> ApplyError:
     words = output.decode("utf-8", "replace")
     text = f"{program} failed: {printable(' / '.join(words.splitlines()[-4:]), 600)}"
-    return ApplyError("backup-program-failed", text, hint="fix the reported problem, and run again", reason=words)
+    hint = "fix the reported problem, and run again"
+    if "No user exists for uid" in words:
+        hint = "add this user ID to /etc/passwd; for the jobs of the chart, write it in podSecurityContext.runAsUser"
+    return ApplyError("backup-program-failed", text, hint=hint, reason=words)
 
 
 def require(program: str) -> None:
