@@ -140,7 +140,7 @@ def test_two_releases_ten_upgrades_and_a_rollback(shop):
             print(f"{time.monotonic() - began:.0f} s: {changes}")
             assert blue.restarted_since(before) == restarts, changes
         assert blue.client("queue").config_get("appendfsync") == {"appendfsync": "always"}
-        blue.helm("rollback", "blue", "1")
+        blue.helm("rollback", "blue", "2")  # Helm keeps ten revisions
     assert next_engine not in pods.kubectl("get", "pods", "-ojsonpath={.items[*].spec..image}")
     assert blue.client("cache").info()["maxmemory"] == 100 << 20
     assert blue.client("sessions").config_get("timeout") == {"timeout": "0"}
