@@ -12,7 +12,7 @@ imagePullSecrets: [] # names of Secrets
 #   kubernetes:
 #     image: docker.io/valkey/valkey:9.1
 #     resources: {requests: {cpu: 500m, memory: 2Gi}, limits: {memory: 2Gi}}
-#   settings: {maxmemory: 1200mb}
+#   settings: {maxmemory: 1200mb, maxmemory-clients: 25%}
 #   security: {password: {secret: cache-login/password}}
 cluster: {}
 

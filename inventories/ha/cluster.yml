@@ -16,5 +16,5 @@ hosts:
 ssh: {sudo: false}
 service_manager: direct
 user: "" # the current one
-settings: {maxmemory: 256mb} # of each server
+settings: {maxmemory: 256mb, maxmemory-clients: 25%} # of each server
 paths: {base: ../../.shardwright/ha}

@@ -16,6 +16,7 @@ kubernetes:
 
 settings:
   maxmemory: 1200mb
+  maxmemory-clients: 25% # above that, the client with the largest buffers is disconnected
   maxmemory-policy: noeviction
 
 security:

@@ -22,6 +22,6 @@ hosts:
   - {name: h5, address: 10.213.0.15, zone: b}
   - {name: h6, address: 10.213.0.16, zone: c}
 
-settings: {maxmemory: 256mb}
+settings: {maxmemory: 256mb, maxmemory-clients: 25%}
 security:
   password: {env: SHARDWRIGHT_PASSWORD}

@@ -41,6 +41,7 @@ hosts: # name, and the IP address that servers listen on and announce to one ano
 
 settings: # directives of the server, checked against what this engine and version knows
   maxmemory: 1gb # 1gb is 2^30 bytes, 1g is 10^9
+  maxmemory-clients: 25% # above that, the client with the largest buffers is disconnected
   maxmemory-policy: allkeys-lru
   cluster-node-timeout: 15000 # milliseconds
   lazyfree-lazy-eviction: "yes"

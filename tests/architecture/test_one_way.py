@@ -15,6 +15,7 @@ PREVIEWS = {
     "app/deploy/stages.py": "only names the promotions after lost hosts",
     "app/kubernetes/site.py": "makes up the addresses of Services that don't exist yet",
     "app/backup/chosen_set.py": "repeats the user's command in a hint",
+    "app/imports/target.py": "lifts maxmemory-clients as long as it has the lock, which a preview does not take",
     "frontends/cli/requests.py": "shows no progress",
     "frontends/ansible/runs.py": "needs a preview of its own for --diff",
 }

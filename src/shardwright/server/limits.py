@@ -58,6 +58,14 @@ def memory_limit(settings: Mapping[str, str]) -> int:
     return int(text) if text.isdecimal() else 0
 
 
+def client_memory_limit(settings: Mapping[str, str]) -> int:
+    """Return `maxmemory-clients` in bytes; 0 if it has no effect."""
+    text = settings.get("maxmemory-clients", "0")
+    if text.endswith("%"):
+        return (bytes_of(settings.get("maxmemory", "0")) or 0) * int(text[:-1]) // 100
+    return bytes_of(text) or 0
+
+
 def evictable_keys(settings: Mapping[str, str], keys: _Count, expiring: _Count) -> _Count:
     """Return how many of its `keys` a full server may evict, if `expiring` of them have a time to live."""
     policy = settings.get("maxmemory-policy", "noeviction").lower()

@@ -17,7 +17,7 @@ from shardwright.engines.harmful_directives import Effect, effect_of
 from shardwright.engines.values import bytes_of
 from shardwright.model.hazard_kind import HazardKind
 from shardwright.model.wording import duration, size
-from shardwright.server.limits import evictable_keys, replicas_to_write
+from shardwright.server.limits import client_memory_limit, evictable_keys, replicas_to_write
 from shardwright.server.load import ServerLoad
 from shardwright.server.replica_buffers import OUTPUT_LIMITS, limits_by_class
 
@@ -150,14 +150,11 @@ def _buffers(load: ServerLoad, settings: Settings) -> Iterator[Harm]:
             does = f"{{count:,}} clients of the class {kind} are disconnected"
             why = f"has output buffers of up to {size(max(above))}"
             yield Harm(HazardKind.DISCONNECTS_CLIENTS, sum(above) - limit, does, why, len(above), limit=kind)
-    clients = settings.get("maxmemory-clients", "0")
-    if clients.endswith("%"):
-        clients = str((bytes_of(settings.get("maxmemory", "0")) or 0) * int(clients[:-1]) // 100)
     for name, text, used in (
         ("client-query-buffer-limit", settings.get("client-query-buffer-limit", "0"), load.largest_request),
         ("proto-max-bulk-len", settings.get("proto-max-bulk-len", "0"), load.largest_request),
         ("client-output-buffer-limit", str(outputs.get("normal", 0)), load.largest_reply),
-        ("maxmemory-clients", clients, load.client_memory),
+        ("maxmemory-clients", str(client_memory_limit(settings)), load.client_memory),
     ):
         over = used - (bytes_of(text) or used)
         if over > 0:

@@ -41,7 +41,7 @@ def test_an_upgrade_an_incident_and_a_rollback_restart_nothing(kubernetes, tool_
             wait_for(lambda: "(named 'deaf') holds" in release.status()["message"], limit=300)
             assert "CLIENT KILL ID" in release.status()["hint"]
 
-        release.finish(release.start("rollback", "cache", "1", "--wait", "--timeout=300s"))
+        release.finish(release.start("rollback", "cache", "1", "--wait", "--timeout=300s", cluster_admin=True))
         wait_for(lambda: server.config_get("save") == old_points, limit=200)
         wait_for(lambda: release.status()["phase"] == "Proved", limit=200)
         assert server.info()["run_id"] == process

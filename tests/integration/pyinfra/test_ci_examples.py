@@ -128,7 +128,7 @@ def test_both_examples_deploy_with_the_ca_as_a_secret(lab, tmp_path):
     secrets["SHOP_CA_KEY"] = (project / TLS / "ca.key").read_text()
     client = redis.Redis(host.address, password=PASSWORD, ssl=True, ssl_ca_certs=str(project / TLS / "ca.crt"))
     spec = project / "inventories/shop/cluster.yml"
-    spec.write_text(spec.read_text().replace("settings: {}", "settings: {timeout: 77}"))
+    spec.write_text(spec.read_text().replace("settings: {", "settings: {timeout: 77, "))
     laptop(f"git add .; {commit}")
 
     deployed = runner.github(MAIN, allow="evicts-keys,disconnects-clients")

@@ -45,7 +45,7 @@ def test_no_hosts_means_this_machine(tmp_path: Path) -> None:
 
 def test_twelve_servers_on_this_machine_get_two_thirds_of_its_memory(tmp_path: Path) -> None:
     spec = load(write_environment(tmp_path, "mine", shards=4, replicas=2, memory=24 * 2**30)[0], {})
-    assert spec.settings == (("maxmemory", "1300mb"),)
+    assert spec.settings == (("maxmemory", "1300mb"), ("maxmemory-clients", "25%"))
 
 
 @pytest.mark.parametrize(

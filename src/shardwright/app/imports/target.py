@@ -17,6 +17,7 @@ from shardwright.imports.mark import ImportMark
 from shardwright.model.hazard_kind import HazardKind
 from shardwright.model.plan import Hazard
 from shardwright.model.shard_state import ShardState
+from shardwright.modes.settings.control.client_limit import read_client_limits, without_client_limits
 
 
 @contextmanager
@@ -43,7 +44,10 @@ def open_target(session: Session) -> Iterator[Target]:
             if begun := unfinished_restore(target.shards, transport):
                 text = f"the cluster holds only a part of the backup {begun}"
                 raise PlanError("restore-unfinished", text, hint=finish_restore(begun))
-            yield target
+            # Also of replicas, because an import goes on after a failover.
+            limits = {} if session.request.dry else read_client_limits(target.servers, transport)
+            with without_client_limits(limits, context):
+                yield target
 
 
 def own_mark(target: Target, source: str) -> ImportMark | None:

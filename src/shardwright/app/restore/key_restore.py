@@ -31,6 +31,7 @@ from shardwright.model.shard_state import ShardState
 from shardwright.model.wire import Command
 from shardwright.model.wording import duration
 from shardwright.modes.run_context import RunContext
+from shardwright.modes.settings.control.client_limit import read_client_limits, without_client_limits
 from shardwright.ports import Transport
 from shardwright.server.commands import begin_restore
 
@@ -103,7 +104,11 @@ class KeyRestore(Job[RestoreStep]):
             ShardwrightError: see `keys.require_readable` and `KeyCopy`.
         """
         session, context, snapshot = self.session, self.context, self._snapshots[step]
-        with keys.loaded(session, self.source, snapshot, keep_local_engine(session), context) as reader:
+        limits = read_client_limits((shard.primary for shard in self.shards), context.transport)
+        with (
+            keys.loaded(session, self.source, snapshot, keep_local_engine(session), context) as reader,
+            without_client_limits(limits, context),
+        ):
             keys.require_readable(reader, self.writers[0], pattern)
             session.steps.add(step)
             self._mark(marker)

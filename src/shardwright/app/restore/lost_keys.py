@@ -35,6 +35,7 @@ from shardwright.modes.cluster.control.flush import flush_commands
 from shardwright.modes.cluster.control.restore.refill import Refill, RefillRunner, plan_refill
 from shardwright.modes.cluster.mode import ClusterMode
 from shardwright.modes.run_context import RunContext
+from shardwright.modes.settings.control.client_limit import read_client_limits, without_client_limits
 
 
 @dataclass
@@ -108,8 +109,12 @@ class LostKeys(Job[Step]):
         for shard in shards:
             ask(context.transport, shard.primary, *flush_commands(context.transport, shard.primary))
         writers = [HiddenKeyWriter(shard, context.transport, check=self._require_no_losses) for shard in shards]
+        limits = read_client_limits((shard.primary for shard in shards), context.transport)
         for snapshot in snapshots_for(source, shards):
-            with restore.loaded(session, source, snapshot, keep_local_engine(session), context) as reader:
+            with (
+                restore.loaded(session, source, snapshot, keep_local_engine(session), context) as reader,
+                without_client_limits(limits, context),
+            ):
                 restore.require_readable(reader, writers[0])
                 restore.write_keys(snapshot, reader, writers, context)
                 require_none(differing_samples(writers, reader, self._watch))

@@ -23,7 +23,7 @@ from shardwright.server.limits import MAXCLIENTS, disk_hint
 from shardwright.server.modules import missing_modules, module_differences
 from shardwright.server.running_settings import ServerFacts
 from shardwright.server.settings_diff import differing_settings, is_live
-from shardwright.server.temporary_settings import COPY_ON_REQUEST, FENCE, FENCED, STOPPING
+from shardwright.server.temporary_settings import COPY_ON_REQUEST, FENCE, FENCED, NO_CLIENT_LIMIT, STOPPING
 
 _FEWER_SNAPSHOTS = ("3600 1 300 100 60 10000", "3600 1")
 """The default of earlier releases, and today's. Their servers stay healthy until the next deploy."""
@@ -122,7 +122,9 @@ def _leftovers(wanted: Wanted, servers: Mapping[Seat, ObservedServer]) -> Iterat
                 continue
             message = f"{seat} runs with {row.name} {row.value}, wanted {usual}: a {row.purpose} sets that for a while"
             hint = f"if that run has ended,  shardwright deploy {ENVIRONMENT}  undoes it. To keep it, set it in cluster.yml"
-            yield Finding("setting-temporary", Severity.ERROR, str(seat), message, hint)
+            # An import may keep that one for days, and it holds up neither clients nor failovers.
+            severity = Severity.WARNING if row is NO_CLIENT_LIMIT else Severity.ERROR
+            yield Finding("setting-temporary", severity, str(seat), message, hint)
     if stopping:
         message = f"a stop has not finished; still running: {listed(stopping)}"
         hint = (

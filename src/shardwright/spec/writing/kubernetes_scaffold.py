@@ -6,7 +6,14 @@ from pathlib import Path
 
 from shardwright.engines.known_modules import KNOWN, image_has_modules
 from shardwright.spec.model import Mode
-from shardwright.spec.writing.scaffold import VARIABLE, head_lines, scalar, write_checked
+from shardwright.spec.writing.scaffold import (
+    ABOUT_CLIENT_LIMIT,
+    CLIENT_LIMIT,
+    VARIABLE,
+    head_lines,
+    scalar,
+    write_checked,
+)
 
 IMAGES = {"valkey": "docker.io/valkey/valkey:9.1", "redis": "docker.io/library/redis:8.8"}
 
@@ -49,7 +56,8 @@ def write_kubernetes_environment(
         "    clients: [{podSelector: {}}] # the pods of this namespace; or all",
         "",
         *([f"modules: [{', '.join(KNOWN)}] # those of the image"] if image_has_modules(image) else []),
-        "settings: {maxmemory: 600mb} # leaves room for saves below the limit",
+        ABOUT_CLIENT_LIMIT,
+        f"settings: {{maxmemory: 600mb, {CLIENT_LIMIT}}} # leaves room for saves below the limit",
         f"security: {{password: {{env: {VARIABLE}}}}} # or {{secret: NAME/KEY}}; never the password itself",
     ]
     return write_checked(directory, name, "\n".join(lines) + "\n", force=force)

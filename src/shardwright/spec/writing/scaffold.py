@@ -26,6 +26,10 @@ from shardwright.spec.values.names import LOCAL
 SSH = {"user": "deploy", "key": "~/.ssh/id_ed25519", "known_hosts": "~/.ssh/known_hosts"}
 FIRST_PORT = 6379
 FIRST_LOCAL_PORT = 7000
+CLIENT_LIMIT = "maxmemory-clients: 25%"
+ABOUT_CLIENT_LIMIT = (
+    "# If clients' buffers take 25% of maxmemory, the largest is disconnected. Keep values well below that."
+)
 VARIABLE = "SHARDWRIGHT_PASSWORD"
 _PATCHED_ENGINE = (
     'engine: {product: valkey, version: "9.1", repository: valkey} '
@@ -213,7 +217,8 @@ def _remote(hosts: list[FoundHost], shards: int, replicas: int, mode: Mode) -> l
         "hosts: # IP addresses that servers listen on; `connect: NAME` where ssh goes elsewhere",
         *rows,
         "",
-        "settings: {} # such as  maxmemory: 1gb;  without it, the report of a deploy names a value that fits the hosts",
+        ABOUT_CLIENT_LIMIT,
+        f"settings: {{{CLIENT_LIMIT}}} # add  maxmemory: 1gb;  the report of a deploy names a value that fits the hosts",
         f"security: {{password: {{env: {VARIABLE}}}}} # or {{file: PATH}}; never the password itself",
     ]
 
@@ -245,6 +250,7 @@ def _spread(hosts: list[FoundHost], each: int, shards: int, wanted: int) -> str:
 
 def _local(name: str, wanted: int, memory: int) -> list[str]:
     limit = fitting_maxmemory(memory, max(1, wanted), saves=True)
+    settings = f"settings: {{maxmemory: {limit}, {CLIENT_LIMIT}}} # of each server, so that all fit this machine"
     ports = ", ".join(str(FIRST_LOCAL_PORT + n) for n in range(wanted))
     return [
         "spread: none # one machine: members of a shard can't be kept apart",
@@ -255,11 +261,7 @@ def _local(name: str, wanted: int, memory: int) -> list[str]:
         "ssh: {sudo: false}",
         "service_manager: direct",
         'user: "" # the current one',
-        *(
-            [f"settings: {{maxmemory: {limit}}} # of each server, so that all of them fit this machine"]
-            if limit
-            else []
-        ),
+        *([ABOUT_CLIENT_LIMIT, settings] if limit else []),
         f"paths: {{base: {scalar(f'../../.shardwright/{name}')}}} # relative to this file's directory",
         "# security: {password: {env: SHARDWRIGHT_PASSWORD}} # needed once other machines connect",
     ]

@@ -21,6 +21,7 @@ from shardwright.modes.cluster.observation import Role
 from shardwright.modes.cluster.state import ClusterState
 from shardwright.modes.replication.control.save_files import save_snapshots
 from shardwright.modes.run_context import RunContext
+from shardwright.modes.settings.control.client_limit import without_client_limits
 from shardwright.ports import Answer, Command, ReplyError, Transport, Unordered
 from shardwright.server.commands import FLUSH_ALL, LIST_FUNCTIONS, load_function
 from shardwright.server.error_replies import RefusalReason, reason_of
@@ -103,7 +104,12 @@ class PhaseSender:
         lacking = copy_functions([step for step in steps if isinstance(step, CopyFunctions)], context.transport)
         refusals += [Refusal(step, why, perhaps_done=True) for step, why in lacking.items()]
         moves = [step for step in steps if isinstance(step, FinishSlot | MigrateSlots)]
-        return (*refusals, *(self._moved(moves) if moves else ()))
+        if moves:
+            ends = {end for move in moves for end in (move.node, move.target)}
+            settings = {seat: node.view.settings for seat, node in self._before.nodes.items() if seat in ends}
+            with without_client_limits(settings, context):
+                refusals += self._moved(moves)
+        return tuple(refusals)
 
     def _moved(self, moves: Sequence[FinishSlot | MigrateSlots]) -> list[Refusal]:
         from shardwright.modes.cluster.control.migration.finish_slot import (  # most runs move no slots
