@@ -141,14 +141,17 @@ groups:
           summary: "{{ $labels.cluster }}: {{ $labels.instance }} refuses writes"
           action: shardwright status
 
-      # The next six warn while clients are still served.
+      # The following rules warn while clients are still served. A read with CLIENT TRACKING takes roughly 40 bytes.
       - alert: RedisMemoryHeld
         expr: >-
           (redis_mem_clients_normal + redis_memory_used_scripts_bytes) / (redis_memory_max_bytes > 0) > 0.25
+          or redis_tracking_total_items * 40 / (redis_memory_max_bytes > 0) > 0.25
+          or redis_mem_cluster_links_bytes / (redis_memory_max_bytes > 0) > 0.25
+          or (redis_repl_backlog_history_bytes > 2^24) / (redis_memory_max_bytes > 0) > 0.25
         for: 1m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.cluster }}: {{ $labels.instance }} uses over a quarter of maxmemory for clients and scripts"
+          summary: "{{ $labels.cluster }}: {{ $labels.instance }} uses over a quarter of maxmemory for other things than keys"
           action: shardwright status
 
       # If the exporter does not report the limit, this assumes the default of 10,000.
@@ -202,6 +205,66 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.cluster }}: {{ $labels.instance }} spends over half of its time in one kind of command"
+          action: shardwright status
+
+      # The uptime goes by the wall clock. A restart changes it too, but also the run_id.
+      - alert: RedisClockStepped
+        expr: >-
+          abs(delta(((timestamp(redis_uptime_in_seconds) - redis_uptime_in_seconds)
+          * on (namespace, job, instance) group_left (run_id) redis_instance_info)[15m:15s])) > 60
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.cluster }}: {{ $labels.instance }} has had a step of its clock, which delays failovers or expires keys"
+          action: shardwright status
+
+      # A healthy cache evicts all the time, but keeps about as many keys.
+      - alert: RedisMassEviction
+        expr: >-
+          sum without (db) (redis_db_keys) < sum without (db) (max_over_time(redis_db_keys[10m])) / 2
+          and increase(redis_evicted_keys_total[10m]) > sum without (db) (max_over_time(redis_db_keys[10m])) / 2
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.cluster }}: {{ $labels.instance }} has evicted over half of its keys"
+          action: shardwright status
+
+      # Older exporters lack this metric.
+      - alert: RedisClientsEvicted
+        expr: >-
+          increase(redis_evicted_clients_total[10m]) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.cluster }}: {{ $labels.instance }} has disconnected clients because of maxmemory-clients"
+          action: shardwright status
+
+      # The next three need no action at night. This one is for fragmentation, Lua, and writes that wait for replicas.
+      - alert: RedisMemoryOverhead
+        expr: >-
+          redis_memory_used_rss_bytes - redis_memory_used_bytes + redis_mem_clients_slaves
+          > clamp_min(redis_memory_used_bytes / 2, 2^26)
+        for: 5m
+        labels: {severity: info}
+        annotations:
+          summary: "{{ $labels.cluster }}: {{ $labels.instance }} takes {{ $value | humanize1024 }}B that maxmemory does not count"
+          action: shardwright status
+
+      - alert: RedisHotShard
+        expr: >-
+          (rate(redis_commands_processed_total[3m]) and on (namespace, instance) redis_instance_info{role="master"}) > 2000
+          > on (namespace, cluster) group_left () 5 * quantile by (namespace, cluster)
+          (0.5, rate(redis_commands_processed_total[3m]) and on (namespace, instance) redis_instance_info{role="master"})
+        for: 5m
+        labels: {severity: info}
+        annotations:
+          summary: "{{ $labels.cluster }}: {{ $labels.instance }} gets five times the commands of other primaries"
+          action: shardwright status
+
+      - alert: RedisConnectionStorm
+        expr: >-
+          rate(redis_connections_received_total[3m]) > 500
+        for: 5m
+        labels: {severity: info}
+        annotations:
+          summary: "{{ $labels.cluster }}: {{ $labels.instance }} gets {{ $value | humanize }} new connections a second"
           action: shardwright status
 
       # These two need the metrics of `shardwright backup schedule --metrics FILE`.

@@ -8,23 +8,24 @@ from __future__ import annotations
 import json
 import os
 import re
-import resource
 import shutil
 import signal
-import socket
 import subprocess
-import threading
 import time
 from contextlib import ExitStack, contextmanager, suppress
 from pathlib import Path
 
 import pytest
 import redis
-from tests.kit.failures.bad_clients import deaf_client, run_slow_script
+from tests.kit.backups.commands import PASSWORD, Site, run
+from tests.kit.engines.releases import release_or_skip
+from tests.kit.failures.bad_clients import connection_storm, deaf_client, idle_clients, repeating, run_slow_script
 from tests.kit.hints.advice import advised
 from tests.kit.hints.incidents import on_page
 from tests.kit.hints.typed_lines import prints, succeeds
+from tests.kit.loopback.clusters import lab
 from tests.kit.loopback.servers import Server, bundled_binary
+from tests.kit.monitoring.metrics import EXPORTER
 from tests.kit.monitoring.prometheus import prometheus
 from tests.kit.ports import block
 from tests.kit.projects.environments import CANARY
@@ -62,23 +63,23 @@ class Single:
         except redis.OutOfMemoryError:
             return True
 
-    def start_on_slow_host(self):
-        if shutil.which("cc") is None:
-            pytest.skip("cc is not installed")
-        source, library = Path(__file__).parents[1] / "kit/failures/slow_host.c", self.local.directory / "slow.so"
-        subprocess.run(["cc", "-shared", "-fPIC", "-o", library, source], check=True, timeout=120)
-        self.server.kill()
-        self.server.launcher = ("env", f"LD_PRELOAD={library}")
-        self.server.start()
+
+def restart_on_slow_host(*servers):
+    if shutil.which("cc") is None:
+        pytest.skip("cc is not installed")
+    source, library = Path(__file__).parents[1] / "kit/failures/slow_host.c", servers[0].directory.parent / "slow.so"
+    subprocess.run(["cc", "-shared", "-fPIC", "-o", library, source], check=True, timeout=120)
+    for server in servers:
+        server.kill()
+        server.launcher = ("env", f"LD_PRELOAD={library}")
+        server.start()
 
 
 @pytest.fixture(params=["bundled", pytest.param("redis", marks=long)])
 def single(request, tmp_path):
-    binary = bundled_binary() if request.param == "bundled" else shutil.which("redis-server")
-    if binary is None:
-        pytest.skip("redis-server is not installed")
+    binary = bundled_binary() if request.param == "bundled" else release_or_skip("redis", "7.0")
     with claimed(tmp_path) as local, ExitStack() as stack:
-        made = Single(local, Path(binary), request.param)
+        made = Single(local, binary, request.param)
         stack.callback(made.server.kill)
         made.server.start()
         yield made
@@ -160,20 +161,13 @@ def test_a_client_is_named_before_the_memory_is_full(single, kind):
 def test_writes_that_fail_below_the_limit_are_never_ok(single):
     single.client.execute_command("DEBUG", "POPULATE", 50_000, "k", 1000)
     single.client.config_set("maxmemory", single.client.info()["used_memory"] + 2 * MIB)
-    ended = threading.Event()
 
-    def write_large_values():
-        while not ended.wait(0.05):
-            with at(single.port) as client, suppress(redis.OutOfMemoryError):
-                client.set("large", "x" * 4 * MIB)
+    def write_large_value():
+        with at(single.port) as client, suppress(redis.OutOfMemoryError):
+            client.set("large", "x" * 4 * MIB)
 
-    writer = threading.Thread(target=write_large_values)
-    writer.start()
-    try:
-        wait_for(lambda: re.search("error: .* has just refused", prints(STATUS, single.local)))
-    finally:
-        ended.set()
-        writer.join()
+    with repeating(write_large_value, pause=2):
+        wait_for(lambda: re.search("error: .* has just refused", prints(STATUS, single.local)), limit=200)
 
 
 @long
@@ -189,35 +183,216 @@ def test_scripts_fill_the_memory(single):
     wait_for(lambda: not single.refuses_writes())
 
 
-@long
-def test_a_real_prometheus_sees_the_causes(single, tmp_path):
+@contextmanager
+def alerts_of(directory, *ports):
+    """Yields a function that returns the pending and firing alerts of a real Prometheus with real exporters."""
     if not all(map(shutil.which, ("prometheus", "prometheus-redis-exporter"))):
         pytest.skip("Prometheus or the exporter is not installed")
-    address, files = f"127.0.0.1:{single.local.ports[1]}", tmp_path / "monitoring"
+    files = directory / "monitoring"
     (files / "targets").mkdir(parents=True)
-    (files / "targets/cache.json").write_text(json.dumps([{"targets": [address], "labels": {"cluster": "cache"}}]))
-    shutil.copy(Path(__file__).parents[2] / "docs/prometheus/alerts.yml", files)
-    single.limit("noeviction")
-    single.client.set("k", "v" * 1000)
-    shutil.rmtree(single.server.directory / "appendonlydir")
-    (single.server.directory / "appendonlydir").touch()
-    with pytest.raises(redis.ResponseError):
-        single.client.bgrewriteaof()
-    with ExitStack() as stack:
-        words = ["prometheus-redis-exporter", f"-redis.addr=127.0.0.1:{single.port}", f"-web.listen-address={address}"]
-        exporter = stack.enter_context(subprocess.Popen(words, env=os.environ | {"REDIS_PASSWORD": CANARY}))
-        stack.callback(exporter.kill)
-        source = stack.enter_context(prometheus(tmp_path / "prometheus", files))
-        stack.enter_context(deaf_client(single.port, "GET k\r\n" * 90_000))
+    rules = (Path(__file__).parents[2] / "docs/prometheus/alerts.yml").read_text()
+    (files / "alerts.yml").write_text(rules.replace("    rules:", "    interval: 2s\n    rules:"))
+    with block(len(ports)) as pages, ExitStack() as stack:
+        addresses = [f"127.0.0.1:{page}" for page in pages]
+        (files / "targets/cache.json").write_text(json.dumps([{"targets": addresses, "labels": {"cluster": "cache"}}]))
+        for port, address in zip(ports, addresses, strict=True):
+            words = [
+                EXPORTER,
+                "-config-command=INFO",
+                f"-redis.addr=127.0.0.1:{port}",
+                f"-web.listen-address={address}",
+            ]
+            exporter = stack.enter_context(subprocess.Popen(words, env=os.environ | {"REDIS_PASSWORD": CANARY}))
+            stack.callback(exporter.kill)
+        source = stack.enter_context(prometheus(directory / "prometheus", files))
+        source.scrape_after("", source.scrape_after("", 0) + 15)  # some rules need to know how it was before
+        yield lambda: {row["metric"]["alertname"] for row in source.ask("query", {"query": "ALERTS"})["result"]}
 
-        def pending():
+
+@long
+def test_a_real_prometheus_sees_the_causes(single, tmp_path):
+    restart_on_slow_host(single.server)
+    single.client.execute_command("DEBUG", "POPULATE", 300_000, "k", 600)
+    with alerts_of(tmp_path, single.port) as alerts:
+        assert alerts() <= {"RedisStalls"}  # that of POPULATE
+        single.client.config_set("maxmemory", 48 * MIB, "maxmemory-policy", "allkeys-random")
+        wait_for(lambda: alerts() >= {"RedisMassEviction", "RedisMemoryOverhead"}, limit=200)
+        with connection_storm(single.port):
+            wait_for(lambda: "RedisConnectionStorm" in alerts(), limit=300)
+
+        single.client.set("k", "v" * 1000)
+        single.limit("noeviction")
+        shutil.rmtree(single.server.directory / "appendonlydir")
+        (single.server.directory / "appendonlydir").touch()
+        with pytest.raises(redis.ResponseError):
+            single.client.bgrewriteaof()
+
+        def alerts_after_a_stall():
             single.refuses_writes()
             single.client.execute_command("DEBUG", "SLEEP", 0.6)
             time.sleep(0.1)  # leaves the exporter time for its commands
-            return {row["metric"]["alertname"] for row in source.ask("query", {"query": "ALERTS"})["result"]}
+            return alerts()
 
         wanted = {"RedisRefusesWrites", "RedisMemoryHeld", "RedisRewriteFails", "RedisStalls", "RedisBusy"}
-        wait_for(lambda: pending() >= wanted, limit=400)
+        with deaf_client(single.port, "GET k\r\n" * 90_000):
+            wait_for(lambda: alerts_after_a_stall() >= wanted, limit=400)
+        assert "RedisClockStepped" not in alerts()
+        (single.server.directory / "old-clock").touch()
+        wait_for(lambda: "RedisClockStepped" in alerts(), limit=200)
+
+
+@long
+def test_one_client_among_10_000_is_named(single):
+    single.client.config_set("maxclients", 12_000, "maxmemory", 1000 * MIB)
+    single.client.set("k", "v" * 10_000)
+    with idle_clients(single.port, 10_000):
+        wait_for(lambda: single.client.info()["connected_clients"] > 10_000)
+        assert "[memory-held]" not in succeeds(STATUS, single.local)
+        assert "cmdstat_client|list" not in single.client.info("commandstats")
+        with deaf_client(single.port, "GET k\r\n" * 30_000) as address:
+            wait_for(lambda: single.client.info()["mem_clients_normal"] > 280 * MIB)
+            assert address in lines_with("memory-held", succeeds(STATUS, single.local))
+        assert single.client.info("commandstats")["cmdstat_client|list"]["calls"] == 1
+
+
+@long
+def test_a_hash_of_40_mb_is_read_whole(single):
+    for part in range(100):
+        fields = "for n = 1, 1e4 do redis.call('HSET', 'private', ARGV[1] .. ':' .. n, ARGV[2]) end"
+        single.client.eval(fields, 0, part, "v" * 32)
+    single.client.slowlog_reset()
+    with deaf_client(single.port, "HGETALL private\r\n" * 2) as address:
+        wait_for(lambda: "cmdstat_hgetall" in single.client.info("commandstats"))
+    printed = succeeds(STATUS, single.local)
+    assert re.search(rf"HGETALL has blocked here:{single.port} .* {address}", printed)
+    assert "use HSCAN" in printed
+    assert "private" not in printed
+
+
+@long
+def test_rare_failures_are_counted(single):
+    single.limit("noeviction")
+    with at(single.port) as client, pytest.raises(redis.OutOfMemoryError):
+        client.set("large", "x" * 20 * MIB)
+    single.client.config_set("maxmemory-clients", "25%")
+    with at(single.port) as client, pytest.raises(redis.ConnectionError):
+        client.set("large", "x" * 20 * MIB)
+    printed = lines_with("memory-exceeded", succeeds(STATUS, single.local))
+    assert "has refused 1 write with OOM" in printed
+    assert "has disconnected 1 client" in printed
+
+
+@long
+def test_clients_that_cached_keys_are_gone(single):
+    """As in redis/redis#13867."""
+    before = single.client.info()["used_memory"]
+    for _ in range(200):
+        with at(single.port, protocol=2) as client:
+            client.client_tracking_on()
+            client.exists(*range(4000))
+    held = (single.client.info()["used_memory"] - before) / MIB
+    single.limit("noeviction")
+    printed = lines_with("memory-full", prints(STATUS, single.local))
+    assert held / 2 < float(re.search(r"CLIENT TRACKING holds roughly ([\d.]+) MiB", printed)[1]) < held * 1.5
+    single.client.config_set(*advised("memory-full", printed, "tracking-table").split(": "))
+    single.client.client_tracking_on()
+    wait_for(lambda: not single.refuses_writes())
+
+
+@long
+def test_lua_holds_memory_beyond_the_limit(single):
+    """As in redis/redis#1621."""
+    for number in range(2000):
+        single.client.script_load(f"local a = {{{'function() end,' * 400}}} return {number}")
+    printed = lines_with("memory-overhead", succeeds(STATUS, single.local))
+    assert "Lua holds" in printed
+    succeeds(advised("memory-overhead", printed, CLI), single.local)
+    wait_for(lambda: single.client.info()["used_memory_vm_eval"] < MIB)
+
+
+@long
+def test_each_message_is_compared_with_many_patterns(single):
+    """As in redis/redis#332."""
+    subscriptions = "".join(f"PSUBSCRIBE *:{number}\r\n" for number in range(20_000))
+    with deaf_client(single.port, subscriptions), benchmark(single.port, "-P", "5", "PUBLISH", "news:today", "x"):
+        wait_for(lambda: "with 20,000 patterns" in succeeds(STATUS, single.local), limit=200)
+
+
+@long
+def test_clients_without_a_pool(single):
+    """As in redis/redis#12178."""
+    with connection_storm(single.port):
+        wait_for(lambda: "keep their connections in a pool" in succeeds(STATUS, single.local), limit=200)
+
+
+@pytest.fixture
+def site(tmp_path):
+    """A cluster whose disks and clocks a test can change."""
+    with lab(tmp_path, 6, password=PASSWORD) as made:
+        restart_on_slow_host(*made.servers)
+        yield Site(made, tmp_path, "slow")
+
+
+def first_shard(site, node_timeout):
+    """The primary of the key `b` as a process, a client of it, and one of its replica."""
+    for port in site.made.ports:
+        at(port, password=PASSWORD).config_set("cluster-node-timeout", node_timeout)
+    with site.clients() as clients:
+        port = clients.get_node_from_key("b").port
+    primary = at(port, password=PASSWORD, socket_timeout=120)
+    primary.set("b", 1)
+    wait_for(lambda: primary.wait(1, 1000))
+    replica = at(primary.info()["slave0"]["port"], password=PASSWORD)
+    return site.made.servers[site.made.ports.index(port)], primary, replica
+
+
+@long
+def test_messages_wait_for_a_frozen_node(site):
+    """As in redis/redis#9688."""
+    server, primary, _ = first_shard(site, 600_000)
+    other = next(one for one in site.made.servers if one is not server and one.port in site.made.primary_ports())
+    primary.config_set("maxmemory", 32 * MIB)
+    other.process.send_signal(signal.SIGSTOP)
+    for _ in range(500):
+        primary.publish("news", "x" * 100_000)
+    printed = lines_with("memory-full", run("status", str(site.directory)).output)
+    other.process.send_signal(signal.SIGCONT)
+    assert "messages for other nodes hold" in printed
+    assert "CLUSTER LINKS" in advised("memory-full", printed, CLI)
+    wait_for(lambda: primary.info()["used_memory"] < 32 * MIB, limit=200)
+
+
+@long
+def test_the_disk_is_named_after_it_has_caused_a_failover(site):
+    server, primary, replica = first_shard(site, 3000)
+    primary.config_set("appendonly", "yes", "appendfsync", "always", "latency-monitor-threshold", 100)
+    wait_for(lambda: primary.info()["aof_last_rewrite_time_sec"] >= 0)
+    (mark := server.directory / "stuck-disk").touch()
+    primary.connection_pool.get_connection().send_command("INCR", "b")
+    wait_for(lambda: replica.role()[0] == "master", limit=200)
+    mark.unlink()
+    wait_for(lambda: primary.info().get("master_link_status") == "up", limit=200)
+    assert f"the disk of here:{server.port} has been slow" in run("status", str(site.directory)).output
+
+
+@long
+def test_the_clock_is_named_while_it_holds_up_a_failover(site):
+    server, _, replica = first_shard(site, 3000)
+    marks = [one.directory / "old-clock" for one in site.made.servers]
+    for mark in marks:
+        mark.touch()
+    wait_for(lambda: replica.info()["uptime_in_seconds"] < 0)
+    server.kill()
+    printed = run("status", str(site.directory)).output
+    assert ": not ok;" in printed
+    assert re.search(r"the clock of here is (59|60) min .* behind", printed)
+    for mark in marks:
+        mark.unlink()
+    assert "then deploy" in lines_with("clock-skew", printed)
+    wait_for(lambda: int(replica.cluster("info")["cluster_slots_fail"]) or replica.role()[0] == "master", limit=200)
+    options = ("--allow", "discards-writes", "--reports", str(site.directory / "reports"))
+    done = run("apply", str(site.directory), *options)  # a deploy without hosts
+    assert replica.role()[0] == "master", done.output
 
 
 @long
@@ -265,7 +440,7 @@ def test_a_huge_key_expires(single):
 @long
 @pytest.mark.parametrize(("fsync", "sign"), [("everysec", "waited over 2 s"), ("always", "stood still for up to")])
 def test_a_slow_disk_is_named_afterwards(single, fsync, sign):
-    single.start_on_slow_host()
+    restart_on_slow_host(single.server)
     single.client.config_set("appendfsync", fsync)
     (mark := single.server.directory / "slow-disk").touch()
     wait_for(lambda: single.client.incr("n") and (fsync == "always" or single.client.info()["aof_delayed_fsync"]))
@@ -275,21 +450,15 @@ def test_a_slow_disk_is_named_afterwards(single, fsync, sign):
 
 
 @long
-def test_a_clock_that_steps_back(single):
-    single.start_on_slow_host()
-    (single.server.directory / "old-clock").touch()
-    wait_for(lambda: single.client.info()["uptime_in_seconds"] < 0)
-    assert re.search(r"the clock of here is (59|60) min .* behind", succeeds(STATUS, single.local))
-
-
-@long
 def test_a_hot_key_and_a_full_shard_in_a_cluster(tmp_path):
     with claimed(tmp_path) as local:
         local.write(local.spec("settings: {maxmemory: 64mb, maxmemory-policy: volatile-lru}"))
         succeeds(DEPLOY, local)
         cluster = redis.RedisCluster("127.0.0.1", local.ports[0], password=CANARY)
         port = cluster.get_node_from_key("hot").port
-        with benchmark(port, "-P", "50", "GET", "hot"):
+        primaries = [node.port for node in cluster.get_primaries()]
+        with alerts_of(tmp_path, *primaries) as alerts, benchmark(port, "-P", "50", "GET", "hot"):
+            wait_for(lambda: "RedisHotShard" in alerts(), limit=300)
             wait_for(lambda: at(port).info()["instantaneous_ops_per_sec"] > 5000)
             printed = lines_with("server-busy", succeeds(STATUS, local))
             assert re.search(rf"here:{port} .* GET costs most.* hot key", printed)
@@ -338,16 +507,12 @@ def test_a_deploy_turns_the_latency_monitor_on_without_a_restart(watched):
 
 
 @long
-def test_a_sentinel_near_its_limit(watched):
-    _, most_files = limits = resource.getrlimit(resource.RLIMIT_NOFILE)
+def test_a_sentinel_near_its_limit(watched, tmp_path):
     port = watched.ports[0] + 20_000
     sentinel = at(port)
     crowd = int(sentinel.info("clients")["maxclients"] * 0.97)
-    with ExitStack() as stack:
-        resource.setrlimit(resource.RLIMIT_NOFILE, (most_files, most_files))
-        stack.callback(resource.setrlimit, resource.RLIMIT_NOFILE, limits)
-        for _ in range(crowd):
-            stack.enter_context(socket.create_connection(("127.0.0.1", port), source_address=("127.0.0.7", 0)))
+    with alerts_of(tmp_path, port) as alerts, idle_clients(port, crowd):
+        wait_for(lambda: "RedisClientsNearLimit" in alerts(), limit=200)
         wait_for(lambda: sentinel.info("clients")["connected_clients"] > crowd)
         printed = lines_with("clients-full", prints(STATUS, watched))
         assert re.match(rf"warning: .*/sentinel has .*; {crowd:,} come from 127.0.0.7", printed)

@@ -17,7 +17,7 @@ CAUSES = (
 """Codes that name a fault, and not only its effect. A fault may be the reason for those after it."""
 NOTES = (
     *("memory-held", "memory-overhead", "keys-evicted", "command-slow", "server-busy", "disk-stalled"),
-    *("server-stalled", "save-stuck", "clock-skew", "cause-unchecked"),
+    *("server-stalled", "save-stuck", "clock-skew", "memory-exceeded", "cause-unchecked"),
 )
 """Codes of the information that says why a server is slow or full."""
 

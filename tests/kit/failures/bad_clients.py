@@ -2,11 +2,17 @@
 
 from __future__ import annotations
 
+import resource
 import socket
-from contextlib import contextmanager
+import struct
+import threading
+from contextlib import ExitStack, contextmanager
 
 import redis
 from tests.kit.projects.environments import CANARY
+
+CROWD = ("127.0.0.7", 0)
+"""Where many clients come from. On 127.0.0.1, they would take the ports of other tests."""
 
 
 @contextmanager
@@ -16,6 +22,45 @@ def deaf_client(port, commands, host="127.0.0.1"):
         stream.sendall(b"".join(redis.Connection().pack_command("AUTH", CANARY)))
         stream.sendall(f"CLIENT SETNAME deaf\r\n{commands}\r\n".encode())
         yield "{}:{}".format(*stream.getsockname())
+
+
+@contextmanager
+def idle_clients(port, number):
+    _, most_files = limits = resource.getrlimit(resource.RLIMIT_NOFILE)
+    with ExitStack() as stack:
+        resource.setrlimit(resource.RLIMIT_NOFILE, (most_files, most_files))
+        stack.callback(resource.setrlimit, resource.RLIMIT_NOFILE, limits)
+        for _ in range(number):
+            stack.enter_context(socket.create_connection(("127.0.0.1", port), source_address=CROWD))
+        yield
+
+
+@contextmanager
+def repeating(action, pause):
+    ended = threading.Event()
+
+    def repeat():
+        while not ended.wait(pause):
+            action()
+
+    thread = threading.Thread(target=repeat)
+    thread.start()
+    try:
+        yield
+    finally:
+        ended.set()
+        thread.join()
+
+
+def connection_storm(port):
+    """Each connection ends with a reset, which frees its port at once."""
+
+    def connect():
+        for _ in range(100):
+            with socket.create_connection(("127.0.0.1", port), 60, CROWD) as stream:
+                stream.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0))
+
+    return repeating(connect, pause=0.02)
 
 
 def run_slow_script(client):

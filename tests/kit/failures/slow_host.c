@@ -1,5 +1,6 @@
 /* For LD_PRELOAD. While a file with one of these names is in the server's directory:
  *   slow-disk   each fdatasync takes 4 s
+ *   stuck-disk  no fdatasync returns
  *   old-clock   the wall clock is an hour behind
  */
 #define _GNU_SOURCE
@@ -16,6 +17,7 @@ static int exists(const char *name) {
 
 int fdatasync(int file) {
     if (exists("slow-disk")) sleep(4);
+    while (exists("stuck-disk")) usleep(100000);
     return syscall(SYS_fdatasync, file);
 }
 

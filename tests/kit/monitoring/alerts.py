@@ -142,6 +142,23 @@ def reporting(labels: dict[str, str] | None = None, **values: float | str) -> Se
     return healthy() | {sample(f"redis_{name}", *at, **labels or {}): value for name, value in values.items()}
 
 
+def restarted() -> Series:
+    at = "single", "single"
+    return healthy() | {
+        sample("redis_uptime_in_seconds", *at): "9000+60x2 5+60",
+        sample("redis_instance_info", *at, run_id="old"): None,
+        sample("redis_instance_info", *at, run_id="new"): "_x3 1",
+    }
+
+
+def with_rates(*rates: int) -> Series:
+    """The healthy series, with so many commands a second on each primary."""
+    series = healthy()
+    for shard, rate in zip(SHARDS["cache"], rates, strict=True):
+        series[sample("redis_commands_processed_total", f"cache-{shard}-0", "cache", shard)] = f"0+{rate * 60}"
+    return series
+
+
 SPIKE = {"event_name": "command"}
 CAUSES: dict[str, tuple[Series, set[str]]] = {
     "writes-refused": (reporting({"err": "OOM"}, errors_total="0+5"), {"RedisRefusesWrites"}),
@@ -159,6 +176,22 @@ CAUSES: dict[str, tuple[Series, set[str]]] = {
     "stalls": (reporting(SPIKE, latency_spike_duration_seconds=1, latency_spike_last="0+60"), {"RedisStalls"}),
     "one-stall": (reporting(SPIKE, latency_spike_duration_seconds=1, latency_spike_last=0), set()),
     "keys-in-a-loop": (reporting({"cmd": "keys"}, commands_duration_seconds_total="0+50"), {"RedisBusy"}),
+    "tracking": (reporting(tracking_total_items=2), {"RedisMemoryHeld"}),
+    "slow-node": (reporting(mem_cluster_links_bytes=30), {"RedisMemoryHeld"}),
+    "backlog": (reporting(repl_backlog_history_bytes=3e7, memory_max_bytes=6e7), {"RedisMemoryHeld"}),
+    "clock-steps-back": (reporting(uptime_in_seconds="9000+60x4 5700+60"), {"RedisClockStepped"}),
+    "clock-runs": (reporting(uptime_in_seconds="9000+60"), set()),
+    "restart": (restarted(), set()),
+    "cache-emptied": (reporting(db_keys="900x4 0", evicted_keys_total="0x4 900"), {"RedisMassEviction"}),
+    "busy-cache": (reporting(db_keys=900, evicted_keys_total="0+5000"), set()),
+    "keys-deleted": (reporting(db_keys="900x4 0", evicted_keys_total=7), set()),
+    "client-evicted": (reporting(evicted_clients_total="0x4 1"), {"RedisClientsEvicted"}),
+    "fragmentation": (reporting(memory_used_rss_bytes=2e8, mem_clients_slaves=0), {"RedisMemoryOverhead"}),
+    "slow-replica": (reporting(memory_used_rss_bytes=50, mem_clients_slaves=2e8), {"RedisMemoryOverhead"}),
+    "small-server": (reporting(memory_used_rss_bytes=2e7, mem_clients_slaves=0), set()),
+    "hot-key": (with_rates(100, 9000, 100), {"RedisHotShard"}),
+    "even-load": (with_rates(9000, 9000, 8000), set()),
+    "no-pool": (reporting(connections_received_total="0+60000"), {"RedisConnectionStorm"}),
 }
 """Slow or full servers. Unlike `FAULTS`, they do not change the health that the dashboard shows."""
 

@@ -9,11 +9,11 @@ import pytest
 
 from shardwright.app.reconcile.ending import ending_of
 from shardwright.app.reconcile.unattended import Deployed
-from shardwright.model.report import Report
+from shardwright.model.report import Finding, Report, Severity
 from shardwright.model.seat import Seat
 from shardwright.model.wire import Silence
 from shardwright.modes.causes.control.read_symptoms import read_symptoms, with_pauses
-from shardwright.modes.causes.rules import causes
+from shardwright.modes.causes.rules import causes, explained
 from shardwright.modes.causes.symptoms import Delay, Symptoms, client_words
 from shardwright.modes.replication.primary_findings import primary_findings
 from shardwright.server.load import ServerLoad
@@ -47,11 +47,20 @@ def saving(quiet):
     return server({"rdb_current_bgsave_time_sec": 900, "current_save_keys_processed": 9, "current_cow_size_age": quiet})
 
 
+def connecting(rate):
+    return server(later={"server_time_usec": str((NOW + 1) * 10**6), "total_connections_received": str(rate)})
+
+
 CASES = {
     "a full cache": (server(), []),
     "a busy host delays any GET": (calls("get", 0.03, range(64)), []),
     "one large key": (calls("hgetall", 0.03, [1] * 64), ["command-slow"]),
     "one stall": (calls("hgetall", 0.9, [1]), ["command-slow"]),
+    "one long read": (calls("hgetall", 0.15, [1]), ["command-slow"]),
+    "one delayed GET": (calls("get", 0.15, [1]), []),
+    "an earlier refusal": (server({"errorstat_OOM": "count=1"}), ["memory-exceeded"]),
+    "a pool that fills": (connecting(50), []),
+    "no pool": (connecting(5000), ["server-busy"]),
     "an old stall": (calls("hgetall", 0.9, [1], age=3600), []),
     "our comparison": (calls("eval_ro", 0.9, [1]), []),
     "our move": (calls("migrate", 0.9, [1]), []),
@@ -102,6 +111,14 @@ def test_a_slow_server_is_not_taken_for_paused(answered, is_paused):
     answers = ([0] if letter == "y" else Silence(SEAT, "timed-out", "") for letter in answered)
     transport = SimpleNamespace(ask=lambda requests, **_: {seat: next(answers) for seat in requests})
     assert with_pauses([server()], transport)[0].holds_writes == is_paused
+
+
+@pytest.mark.parametrize(("keys", "names_keys"), [(2, False), (54, True)])
+def test_keys_are_named_beside_clients_if_they_hold_the_most(keys, names_keys):
+    full = server({"used_memory_dataset": keys * MIB, "mem_clients_normal": (64 - keys) * MIB})
+    finding = explained(Finding("memory-full", Severity.ERROR, SEAT.name, "full", "add shards"), [full])
+    assert "CLIENT LIST" in finding.hint
+    assert ("add shards" in finding.hint) == names_keys
 
 
 def test_a_replica_that_is_linked_but_late_stops_writes():

@@ -20,6 +20,8 @@ TIGHT = 0.75
 """Share of `maxmemory` from which a server that has ever refused a write is watched for a moment."""
 LEAST_WASTE = 64 << 20
 """Bytes outside of `maxmemory` from which they are named."""
+TRACKED_BYTES = 40
+"""Roughly what a server needs to remember that one client has read one key."""
 _ACTIVITIES = {"O": "runs MONITOR", "P": "is a subscriber", "x": "has an open MULTI"}
 """By the flag of a client."""
 
@@ -36,15 +38,33 @@ def may_refuse_writes(server: Symptoms) -> bool:
     return server.is_primary and is_tight and _refusals(server.info) > 0
 
 
+def is_on_the_brink(server: Symptoms) -> bool:
+    """Whether such a primary can't make room either. That is worth a longer look."""
+    return may_refuse_writes(server) and not server.may_evict
+
+
 def refused_writes(server: Symptoms) -> Iterator[Finding]:
     """A full server may be below its limit whenever we look: the buffer of each write takes it over."""
     refused = _refusals(server.later) - _refusals(server.info)
-    if refused > 0 and may_refuse_writes(server):
+    if refused > 0 and server.is_primary:
         text = (
             f"{server.seat} uses {server.load.memory:,} of {server.number('maxmemory'):,} bytes of maxmemory, and has "
             f"just refused {count(refused, 'write')} with OOM"
         )
         yield Finding("memory-full", Severity.ERROR, server.seat.name, text, MORE_MEMORY)
+
+
+def earlier_refusals(server: Symptoms) -> Iterator[Finding]:
+    """Rare failures slip between two looks. A server counts them, but does not say when they were."""
+    since = f"since its start {duration(server.number('uptime_in_seconds'))} ago"
+    if server.is_primary and (refused := _refusals(server.info)):
+        text = f"{server.seat} has refused {count(refused, 'write')} with OOM {since}"
+        hint = "if that number grows, raise maxmemory in cluster.yml and deploy, or write smaller values"
+        yield Finding("memory-exceeded", Severity.INFO, server.seat.name, text, hint)
+    if dropped := server.number("evicted_clients"):
+        text = f"{server.seat} has disconnected {count(dropped, 'client')} because of maxmemory-clients {since}"
+        hint = "its log names them after 'Evicting client'. If they need that memory, raise maxmemory-clients"
+        yield Finding("memory-exceeded", Severity.INFO, server.seat.name, text, hint)
 
 
 def _refusals(info: Mapping[str, str]) -> int:
@@ -90,6 +110,33 @@ def script_memory(server: Symptoms) -> Iterator[Finding]:
         yield Finding("memory-held", Severity.INFO, server.seat.name, text, hint)
 
 
+def tracking_memory(server: Symptoms) -> Iterator[Finding]:
+    """A server remembers who caches a key until that changes, even if the client is gone. It counts this as data."""
+    keys, reads = server.number("tracking_total_keys"), server.number("tracking_total_items")
+    held = reads * TRACKED_BYTES
+    if _is_much(server, held):
+        text = (
+            f"CLIENT TRACKING holds roughly {size(held)} on {server.seat}, for {reads:,} reads of {count(keys, 'key')}"
+        )
+        hint = (
+            f"set  tracking-table-max-keys: {max(1, keys // 10)}  in cluster.yml, and deploy. The server frees the rest "
+            "while any client has CLIENT TRACKING ON. To prevent it, track with BCAST"
+        )
+        yield Finding("memory-held", Severity.INFO, server.seat.name, text, hint)
+
+
+def link_memory(server: Symptoms) -> Iterator[Finding]:
+    """PUBLISH goes to each node of a cluster, and by default nothing limits what waits for a slow one."""
+    held = server.number("mem_cluster_links")
+    if _is_much(server, held):
+        text = f"messages for other nodes hold {size(held)} on {server.seat}"
+        hint = (
+            f"check the node with the largest send-buffer-used:  {server.cli} CLUSTER LINKS  To prevent it, use SPUBLISH "
+            "instead of PUBLISH, or set cluster-link-sendbuf-limit"
+        )
+        yield Finding("memory-held", Severity.INFO, server.seat.name, text, hint)
+
+
 def backlog_memory(server: Symptoms) -> Iterator[Finding]:
     """The backlog takes the place of keys. It is always there, so only a large one is a cause."""
     held, limit = server.load.backlog_used, server.number("maxmemory")
@@ -105,6 +152,15 @@ def replica_memory(server: Symptoms) -> Iterator[Finding]:
     if held >= LEAST_WASTE:
         text = f"{size(held)} of writes wait on {server.seat} for a replica or a backup"
         hint = "check the host and the network of the replica with the largest lag; during a full sync, wait"
+        yield Finding("memory-overhead", Severity.INFO, server.seat.name, text, hint)
+
+
+def lua_memory(server: Symptoms) -> Iterator[Finding]:
+    """Compiled scripts and their garbage come on top of `maxmemory`."""
+    held = server.number("used_memory_vm_eval")
+    if held >= LEAST_WASTE:
+        text = f"Lua holds {size(held)} on {server.seat}, for compiled scripts and their data"
+        hint = f"free it:  {server.cli} SCRIPT FLUSH ASYNC  Clients must then load their scripts again"
         yield Finding("memory-overhead", Severity.INFO, server.seat.name, text, hint)
 
 
@@ -137,6 +193,11 @@ def sentinel_connections(server: Symptoms) -> Iterator[Finding]:
     """Each mode checks the connections of its servers itself."""
     if "sentinel_masters" in server.info and (limit := server.number("maxclients")):
         yield from crowded(server.seat, server.number("tcp_port"), _connections(server), limit)
+
+
+def key_memory(server: Symptoms) -> int:
+    """The bytes that keys and values hold."""
+    return max(0, server.load.dataset - server.number("tracking_total_items") * TRACKED_BYTES)
 
 
 def busiest_host(server: Symptoms) -> str:

@@ -31,15 +31,20 @@ RULES: tuple[Callable[[Symptoms], Iterator[Finding]], ...] = (
     full.sentinel_connections,
     full.client_memory,
     full.script_memory,
+    full.link_memory,
+    full.tracking_memory,
     full.backlog_memory,
     slow.wrong_clock,
     slow.quiet_child,
     slow.slow_disk,
     slow.slow_commands,
     slow.other_stalls,
+    slow.connection_storm,
     slow.busy_server,
     full.replica_memory,
+    full.lua_memory,
     full.fragmentation,
+    full.earlier_refusals,
     full.evictions,
     _unchecked,
 )
@@ -63,6 +68,9 @@ def findings_with_causes(checked: Sequence[Finding], servers: Sequence[Symptoms]
         full_memory = [one for one in findings if one.code == "memory-full" and one.subject == cause.subject]
         if full_memory and cause.code == "memory-held":
             continue  # `explained` says that
+        if full_memory and cause.code == "memory-exceeded":
+            findings.append(replace(cause, hint=""))  # more memory may be the wrong cure
+            continue
         if full_memory and cause.code == "memory-full":
             findings.remove(full_memory[0])  # it may be only a warning
         findings.insert(0 if cause.severity is Severity.ERROR else len(findings), cause)
@@ -80,7 +88,13 @@ def explained(finding: Finding, servers: Sequence[Symptoms]) -> Finding:
         source = full.busiest_host(server)
         return replace(finding, message=f"{finding.message}; {source}") if source else finding
     holders = [cause for cause in causes([server]) if cause.code == "memory-held"]
-    keys = f"{count(server.load.keys, 'key holds', 'keys hold')} {size(server.load.dataset)}"
-    facts = [holder.message for holder in holders] or [keys]
-    hint = holders[0].hint if holders else finding.hint
+    keys = f"{count(server.load.keys, 'key holds', 'keys hold')} {size(full.key_memory(server))}"
+    facts = [holder.message for holder in holders]
+    if not holders:
+        facts, hint = [keys], finding.hint
+    elif full.key_memory(server) >= server.load.memory * full.TIGHT:
+        # Without that holder, it would soon be full again.
+        facts, hint = [keys, *facts], f"{holders[0].hint}. For the keys, {finding.hint}"
+    else:
+        hint = holders[0].hint
     return replace(finding, message="; ".join((finding.message, *facts)), hint=hint)

@@ -20,6 +20,8 @@ COMMAND_WINDOW, STALL_WINDOW = 900, 86_400
 """Seconds for which slow commands and stalls are reported."""
 STALL = 0.5
 """Seconds from which a delay is named: one event, or all slow calls of a command together."""
+LONG_READ = 0.1
+"""The same for commands that read all of something. The slow log leaves out the time to send their replies."""
 COSTLY = 0.001
 """A command that takes so many seconds on average is slow by its nature."""
 BUSY_SHARE = 0.5
@@ -27,6 +29,8 @@ BUSY_SHARE = 0.5
 HIGH_RATE = 50_000
 HOT_RATE, HOT_FACTOR = 2_000, 5
 """A primary is hot from so many commands a second, if that is so many times the rate of the others."""
+STORM_RATE, CHURN_RATE = 500, 20
+"""New connections a second: from which they are named, and from which their average is a reason to measure."""
 EARLY = 1 / 6
 """Share of `SaveChild.patience` after which a quiet child is named."""
 CLOCK_TOLERANCE = 5.0
@@ -69,9 +73,10 @@ def slow_commands(server: Symptoms) -> Iterator[Finding]:
 
 
 def _is_to_blame(server: Symptoms, entries: Sequence[Delay]) -> bool:
-    if sum(entry.seconds for entry in entries) < STALL:
+    least = LONG_READ if entries[0].name in _SCANS else STALL
+    if sum(entry.seconds for entry in entries) < least:
         return False
-    has_stalled = any(entry.seconds >= STALL for entry in entries)
+    has_stalled = any(entry.seconds >= least for entry in entries)
     has_one_key = 2 * max(Counter(entry.key for entry in entries).values()) > len(entries)
     return has_stalled or has_one_key or entries[0].name in _costly_commands(server)
 
@@ -84,7 +89,8 @@ def _costly_commands(server: Symptoms) -> Iterator[str]:
 
 def needs_rates(server: Symptoms) -> bool:
     """Whether the server may be busy. Redis 7.0 does not measure its event loop, so there are only signs."""
-    if _is_hot(server):
+    churn = server.number("total_connections_received") / max(60, server.number("uptime_in_seconds"))
+    if _is_hot(server) or churn >= CHURN_RATE:
         return True
     if "instantaneous_eventloop_duration_usec" in server.info:
         return _loop_share(server) >= BUSY_SHARE
@@ -102,8 +108,7 @@ def _is_hot(server: Symptoms) -> bool:
 
 def busy_server(server: Symptoms) -> Iterator[Finding]:
     """Many commands, of which none need be slow enough for the slow log."""
-    elapsed = number(server.later, "server_time_usec") / MICROSECONDS - server.now
-    if elapsed <= 0:
+    if not server.elapsed:
         return
     before = command_totals(server.info)
     spent = {}
@@ -114,17 +119,28 @@ def busy_server(server: Symptoms) -> Iterator[Finding]:
         return
     # Small commands cost more on the network than in the command, which only the processor's time shows.
     processor = _processor_seconds(server)
-    share = min(1.0, max(spent[command], processor) / elapsed)
+    share = min(1.0, max(spent[command], processor) / server.elapsed)
     if share < BUSY_SHARE and not _is_hot(server):
         return
     text = (
         f"{server.seat} is {share:.0%} busy now, with {server.rate:,} commands a second; {command.upper()} costs most"
     )
     hint = f"send it fewer of these, or spread the load. To see who sends them:  {server.cli} CLIENT LIST"
+    if command == "publish" and (patterns := server.number("pubsub_patterns")):
+        text += f", and compares each message with {count(patterns, 'pattern')} of PSUBSCRIBE"
     if _is_hot(server):
         text += f". Other primaries get {server.peer_rate:,.0f} a second, so it may have a hot key or hash tag"
         hint += "  More shards don't help with one key: cache it in the clients, or read it from replicas"
     yield Finding("server-busy", Severity.INFO, server.seat.name, text, hint)
+
+
+def connection_storm(server: Symptoms) -> Iterator[Finding]:
+    """A new connection costs more than a small command, and no statistic of commands shows that."""
+    opened = number(server.later, "total_connections_received") - server.number("total_connections_received")
+    if server.elapsed and opened / server.elapsed >= STORM_RATE:
+        text = f"clients open {opened / server.elapsed:,.0f} connections a second to {server.seat} now"
+        hint = f"make them keep their connections in a pool. They have age=0 in:  {server.cli} CLIENT LIST"
+        yield Finding("server-busy", Severity.INFO, server.seat.name, text, hint)
 
 
 def _processor_seconds(server: Symptoms) -> float:
@@ -202,7 +218,10 @@ def wrong_clock(server: Symptoms) -> Iterator[Finding]:
         return
     host = server.seat.host or server.seat.name
     text = f"the clock of {host} {fact}; a step back delays failovers, and a step forward expires keys"
-    hint = "compare  date -u  there and here, and correct the wrong clock (chronyc makestep)"
+    hint = (
+        "compare  date -u  there and here, and correct the wrong clock (chronyc makestep). If a primary has failed "
+        "meanwhile, then deploy: after the step, its replicas count as too old for a failover"
+    )
     yield Finding("clock-skew", Severity.INFO, host, text, hint)
 
 

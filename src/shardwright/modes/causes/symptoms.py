@@ -13,6 +13,7 @@ from dataclasses import dataclass, field
 from shardwright.model.option_words import ENVIRONMENT
 from shardwright.model.seat import Seat
 from shardwright.model.wire import Reply
+from shardwright.server.limits import evictable_keys
 from shardwright.server.load import ServerLoad
 from shardwright.server.replies import number, printable, text_of
 
@@ -97,6 +98,11 @@ class Symptoms:
         return self.number("server_time_usec") / MICROSECONDS
 
     @property
+    def elapsed(self) -> float:
+        """Seconds until the second look; 0 if there was none."""
+        return max(0.0, number(self.later, "server_time_usec") / MICROSECONDS - self.now)
+
+    @property
     def rate(self) -> int:
         """Commands a second, over the last two seconds."""
         return self.number("instantaneous_ops_per_sec")
@@ -105,6 +111,13 @@ class Symptoms:
     def is_primary(self) -> bool:
         """Whether it says that it is a primary."""
         return self.info.get("role") == "master"
+
+    @property
+    def may_evict(self) -> bool:
+        """Whether it would evict keys to make room."""
+        policy = {"maxmemory-policy": self.info.get("maxmemory_policy", "noeviction")}
+        has_limit = self.is_primary and self.number("maxmemory") > 0
+        return has_limit and evictable_keys(policy, self.load.keys, self.load.expiring) > 0
 
     @property
     def cli(self) -> str:

@@ -12,23 +12,22 @@ from dataclasses import replace
 
 from shardwright.model.seat import Seat
 from shardwright.model.wire import Answer, Command, Reply, ReplyError, Silence
-from shardwright.modes.causes.full import may_refuse_writes, needs_clients
+from shardwright.modes.causes.full import is_on_the_brink, may_refuse_writes, needs_clients
 from shardwright.modes.causes.slow import is_stall, needs_rates
 from shardwright.modes.causes.symptoms import Symptoms, parse_clients, parse_history, parse_latest, parse_slow_log
 from shardwright.ports import Clock, Transport
 from shardwright.server.commands import EMPTY_SCRIPT
-from shardwright.server.limits import evictable_keys
 from shardwright.server.load import INFO_SECTIONS, ServerLoad
 from shardwright.server.replies import parse_fields, printable, text_of
 
 TIMEOUT = 5.0
 PAUSE_TIMEOUT = 2.0
-SAMPLE_SECONDS = 0.25
+SAMPLE_SECONDS, LONG_SAMPLE_SECONDS = 0.25, 3.0
 MOST_CLIENTS = 20_000
 """A longer list would itself stall the server."""
 LINE_BYTES = 500
 """Of one client in that list."""
-_RATES: Command = ("INFO", "server", "cpu", "errorstats", "commandstats")
+_RATES: Command = ("INFO", "server", "cpu", "stats", "errorstats", "commandstats")
 _CLIENTS: Command = ("CLIENT", "LIST")
 _OF_SENTINELS: tuple[Command, ...] = (("INFO", "server", "clients", "sentinel"),)
 _OF_SERVERS: tuple[Command, ...] = (
@@ -53,7 +52,8 @@ def read_symptoms(
     if not details:
         return looks
     if any(_RATES in commands for commands in details.values()):
-        clock.sleep(SAMPLE_SECONDS)  # a rate needs two samples, some time apart
+        seconds = LONG_SAMPLE_SECONDS if any(map(is_on_the_brink, looks)) else SAMPLE_SECONDS
+        clock.sleep(seconds)  # a rate needs two samples, some time apart
     answers = transport.ask(details, timeout=TIMEOUT)
     return [_with_details(server, details.get(server.seat, ()), answers.get(server.seat, ())) for server in looks]
 
@@ -108,10 +108,8 @@ def _with_peer_rate(server: Symptoms, servers: Sequence[Symptoms]) -> Symptoms:
 def _may_list_clients(server: Symptoms) -> bool:
     """The reply counts towards `maxmemory`. It may take the place of a hundredth of a full cache."""
     load, limit = server.load, server.number("maxmemory")
-    policy = {"maxmemory-policy": server.info.get("maxmemory_policy", "noeviction")}
-    evicts = limit and server.is_primary and evictable_keys(policy, load.keys, load.expiring)
     fits = load.clients * LINE_BYTES <= max(limit - load.memory, limit / 100)
-    return load.clients <= MOST_CLIENTS and (fits or not evicts)
+    return load.clients <= MOST_CLIENTS and (fits or not server.may_evict)
 
 
 def _further_questions(server: Symptoms) -> Iterator[Command]:
