@@ -20,6 +20,7 @@ import click
 ROOT = Path(__file__).resolve().parents[1]
 INDEX = Path("docs/README.md")
 _LINK = re.compile(r"\]\((?!https?:)([^)#\s]+)[^)]*\)")
+_STEP_WITH_BLOCKS = re.compile(r"^\d\. .*\n(?: {3}.*\n)*(?:\n(?: {3}.*\n)+)+", re.MULTILINE)
 _REDIRECT = """<!doctype html>
 <title>Moved</title>
 <script>location.replace("{target}" + location.hash)</script>
@@ -35,7 +36,10 @@ def build_site(root: Path, output: Path) -> str:
         for path in files:
             copy = Path(scratch, "pages", path)
             copy.parent.mkdir(parents=True, exist_ok=True)
-            shutil.copy(root / path, copy)
+            if path.suffix == ".md":
+                copy.write_text(_STEP_WITH_BLOCKS.sub(_indent_step, (root / path).read_text()))
+            else:
+                shutil.copy(root / path, copy)
         Path(scratch, "mkdocs.yml").write_text(json.dumps(_settings(_navigation(root, files))))
         command = [sys.executable, "-m", "zensical", "build", "--strict"]
         done = subprocess.run(command, cwd=scratch, capture_output=True, text=True, timeout=600, check=False)
@@ -45,6 +49,11 @@ def build_site(root: Path, output: Path) -> str:
         shutil.copytree(Path(scratch, "site"), output)
     _write_redirects(root, output)
     return ""
+
+
+def _indent_step(step: re.Match[str]) -> str:
+    """Forges indent the blocks of a numbered step by three spaces. Zensical needs four, and empty lines around it."""
+    return "\n" + step[0].replace("\n ", "\n  ") + "\n"
 
 
 def _write_redirects(root: Path, output: Path) -> None:

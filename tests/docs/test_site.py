@@ -20,6 +20,16 @@ def test_every_page_is_in_the_navigation_and_the_search(tmp_path: Path) -> None:
     assert 'replace("../operate/tls/" + location.hash)' in (tmp_path / "docs/tls/index.html").read_text()
 
 
+def test_numbered_steps_keep_their_commands_and_numbers(tmp_path: Path) -> None:
+    (tmp_path / "docs").mkdir()
+    (tmp_path / "README.md").write_text("# Home\n\n[Index](docs/README.md) [Page](docs/page.md)\n")
+    (tmp_path / "docs/README.md").write_text("# Index\n")
+    (tmp_path / "docs/page.md").write_text("# Page\n\n1. Look.\n2. Run:\n\n       date\n\n   Wait.\n3. Stop.\n")
+    assert build_site(tmp_path, tmp_path / "site") == ""
+    article = (tmp_path / "site/docs/page/index.html").read_text().split("<article")[1].split("</article>")[0]
+    assert re.findall(r"<(ol|li|pre)\b", article) == ["ol", "li", "li", "pre", "li"]
+
+
 @pytest.mark.parametrize("target", ["gone.md", "page.md#gone"])
 def test_a_broken_link_is_an_error(target: str, tmp_path: Path) -> None:
     (tmp_path / "docs").mkdir()
