@@ -15,6 +15,7 @@ from shardwright.app.verbs import Lock, Login, Verb, verb_of
 from shardwright.model.hazard_kind import HazardKind
 from shardwright.model.progress import ProgressEvent
 from shardwright.model.run import Command
+from shardwright.platforms.hosts.identity import needs_identity
 from shardwright.platforms.hosts.platform import HostsPlatform
 from shardwright.platforms.platform import Platform
 from shardwright.spec.model import Transport
@@ -51,7 +52,7 @@ def open_session(environment: Environment, request: Request, front_end: FrontEnd
     elif lock or verb.supervises or verb.checks_hosts or environment.spec.transport is Transport.SSH:
         from shardwright.app.hosts.hosts_over_ssh import servers_platform
 
-        environment = _with_memory(environment, verb, new_session, logs_in=True)
+        environment = _with_identity(_with_memory(environment, verb, new_session, logs_in=True), new_session)
         with servers_platform(
             environment,
             lock=lock,
@@ -64,7 +65,20 @@ def open_session(environment: Environment, request: Request, front_end: FrontEnd
             session: Session = new_session(environment, platform)
             yield session
     else:
-        yield new_session(_with_memory(environment, verb, new_session, logs_in=False), HostsPlatform())
+        environment = _with_identity(_with_memory(environment, verb, new_session, logs_in=False), new_session)
+        yield new_session(environment, HostsPlatform())
+
+
+def _with_identity(environment: Environment, new_session: NewSession) -> Environment:
+    """The environment with the identity that its servers use, for a run that reads no files."""
+    if not needs_identity(environment.spec):
+        return environment
+    from shardwright.app.hosts.hosts_over_ssh import open_connections, through_hosts
+    from shardwright.app.hosts.member_identity import identified_by_servers
+
+    with open_connections() as connections:
+        platform = HostsPlatform(connect=through_hosts(environment.spec, connections))
+        return identified_by_servers(new_session(environment, platform))
 
 
 def _with_memory(environment: Environment, verb: Verb, new_session: NewSession, *, logs_in: bool) -> Environment:

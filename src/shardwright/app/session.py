@@ -225,6 +225,7 @@ class Session:
                 retires=not platform.left_out,
                 begun=self.steps.passwords_changed,
                 require_lock=self.require_lock,
+                allowed=self.request.allow,
             )
         finally:
             main.close()

@@ -14,6 +14,8 @@ OPERATOR, REPLICA = "shardwright", "shardwright-replica"
 """The users that `adopt` may add. Until its takeover, the files of a server lack them."""
 MEMBER_PREFIX = "shardwright:member:"
 """How the names begin under which the members of one deployment log in to each other."""
+NO_PASSWORD = "shardwright:open"  # noqa: S105 - no secret
+"""What the replicas of an open deployment send: without a password, they would not send their user's name either."""
 STAND_IN = f"{MEMBER_PREFIX}operator"
 """Has the passwords and rights of `default`, which open Sentinels allow only look-ups. Not needed beside an operator."""
 

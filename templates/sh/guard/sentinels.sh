@@ -197,7 +197,8 @@ start_as_replica() { # ADDRESS:PORT of its primary, or nothing
 # Sets `verdict`; `leads`, the Sentinels that name this server; `opposing`, those that name another, such as `follow`;
 # `rejecting`, whether one refuses this host, which may have missed a new password or certificate; `naming`, all in words.
 count_votes() { # PORT
-    count=0 for_me=0 for_another=0 for_nobody=0 naming='' follow='' leads='' opposing='' rejecting=''
+    count=0 for_me=0 for_another=0 for_nobody=0 naming='' follow='' leads='' opposing='' rejecting='' server_login=$secret
+    [ "${secret##* }" != shardwright:open ] || secret='' # only servers know that login
     for where in $sentinels; do
         talk "${where%:*}" "${where##*:}" "SENTINEL GET-MASTER-ADDR-BY-NAME $primary_name" ${hang_up:+"$hang_up"}
         named=$(printf '%s\n' "$said" | awk -v raw="$hang_up" '
@@ -207,6 +208,8 @@ count_votes() { # PORT
             /^\*-1$/ { print "nobody" }
             /^\*2$/ { getline; getline host; getline; getline port; print host ":" port }')
         why='does not answer'
+        # An open Sentinel of another deployment refuses our user, and then answers all the same.
+        case $secret in shardwright:member:*) ! says '^-WRONGPASS' || named='' said=-NOAUTH ;; esac
         if says '^-NOAUTH' || rejects_certificate; then rejecting=yes why='rejects the password or certificate of this host'; fi
         count=$((count + 1)) naming="$naming $where names ${named:-nobody, as it $why};"
         case $named in
@@ -216,5 +219,6 @@ count_votes() { # PORT
         *) for_another=$((for_another + 1)) follow=$named opposing="$opposing $where" ;;
         esac
     done
+    secret=$server_login
     verdict=$(sentinels_verdict "$count" "$for_me" "$for_another" "$for_nobody")
 }

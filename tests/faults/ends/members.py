@@ -104,7 +104,7 @@ class Members(Servers):
                 watch = as_mapping(server.call("SENTINEL", "MASTER", NAME))
                 return {name: watch[name] for name in SENTINEL_SETTINGS}
             settings = as_mapping(server.call("CONFIG", "GET", "*"))
-            settings["users"] = set(server.call("ACL", "USERS"))
+            settings["users"] = {name for name in server.call("ACL", "USERS") if ":member:" not in name}
             rights = as_mapping(server.call("ACL", "GETUSER", "default"))
             settings["rights"] = [rights[name] for name in ("commands", "keys", "channels", "selectors")]
             keys = server.call("KEYS", "*shardwright*")

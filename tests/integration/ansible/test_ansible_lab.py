@@ -44,7 +44,7 @@ PARTS = """\
 # Run on the host: of every file, directory and link its kind, mode, owner, group, and where it leads or what it holds. Left
 # out is what the system itself keeps writing (logs, caches, seeds), its identity, and what servers write.
 FILES = r"""
-import hashlib, json, os, stat, sys
+import hashlib, json, os, re, stat, sys
 address, DATA = sys.argv[1].encode(), "/var/lib/shardwright/trial/"
 TIMED = (".nodes.conf", "/key-counts.json")
 skipped = {"/proc", "/sys", "/dev", "/run", "/tmp", "/var/tmp", "/var/log", "/var/cache", "/var/lib/apt",
@@ -61,7 +61,8 @@ for top, folders, files in os.walk("/"):
             row.append(os.readlink(path))
         elif stat.S_ISREG(now.st_mode) and not path.startswith(DATA) and not path.endswith(TIMED):
             with open(path, "rb") as file:
-                row.append(hashlib.sha256(file.read().replace(address, b"ADDRESS")).hexdigest())
+                text = re.sub(rb":trial[.][0-9a-f]{12}", b":IDENTITY", file.read().replace(address, b"ADDRESS"))
+                row.append(hashlib.sha256(text).hexdigest())
         found[path] = row
 print(json.dumps(found))
 """
@@ -124,7 +125,8 @@ def running_on(host: LabHost) -> set[str]:
 
 def settings_of(host: LabHost, port: int) -> dict[str, str]:
     found = client(host.address, port).config_get("*").items()
-    return {name: str(value).replace(host.address, "ADDRESS") for name, value in found}
+    own = re.compile(rf"{re.escape(host.address)}|:trial[.][0-9a-f]{{12}}")
+    return {name: own.sub("OWN", str(value)) for name, value in found}
 
 
 class TestOneAfterTheOther:

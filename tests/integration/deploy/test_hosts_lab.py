@@ -78,7 +78,7 @@ def test_each_engine_from_bare_hosts(lab: Lab, tmp_path: Path, name: str) -> Non
     assert second.proved, second
     assert second.changed_nothing, second
     calls = [sudo_calls(host) - was for host, was in zip(cluster.hosts, before, strict=True)]
-    assert max(calls) <= 5, calls
+    assert max(calls) <= 6, calls
 
     cluster.hosts[0].exec(["systemctl", "stop", "shardwright-trial@6379"])
     passwords = "password: {env: NEXT_PASSWORD}, retired: {env: SHARDWRIGHT_PASSWORD}"

@@ -111,6 +111,28 @@ def test_clusters_keep_to_their_own(pair: list[Pods]) -> None:
 
 
 @pytest.mark.parametrize("mode", ["sentinel", "cluster"])
+def test_open_pods_of_0_5_0_get_a_login_without_a_restart(pair: list[Pods], tmp_path: Path, mode: str) -> None:
+    pods = pair[0]
+    old = ["env", f"PYTHONPATH={check_out('0.5.0', tmp_path / '0.5.0').parent}", str(SHARDWRIGHT)]
+    pods.write(OPEN, *([MODE] if mode == "sentinel" else []))
+    with pods.start_program(old, "deploy") as process:
+        output = process.communicate(timeout=400)[0]
+    assert process.returncode == 0, output
+    before = pods.uids()
+    code, output = pods.run("deploy")
+    assert code == 0, output
+    assert pods.uids() == before
+
+    pods.kubectl("delete", pods.kubectl("get", "pods", MEMBERS, "--output=name").split()[-1])
+    for verb in ("deploy", "verify"):
+        code, output = pods.run(verb)
+        assert code == 0, output
+        assert "set the users" not in output  # the new pod has read them from its files
+    logins = {server.config_get("masteruser")["masteruser"] for server in pods.clients(None)}
+    assert logins == {f"shardwright:member:replication:cache.{pods.space}"}
+
+
+@pytest.mark.parametrize("mode", ["sentinel", "cluster"])
 def test_pods_of_0_5_0_get_their_users_and_go_back_without_a_restart(
     pair: list[Pods], tmp_path: Path, mode: str
 ) -> None:

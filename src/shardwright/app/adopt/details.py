@@ -10,6 +10,7 @@ from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 
 from shardwright.errors import ObservationError, PlanError
+from shardwright.model.auth_state import identity_in
 from shardwright.model.seat import Seat
 from shardwright.model.wire import Command, Reply, ReplyError, Silence
 from shardwright.model.wording import listed
@@ -144,7 +145,8 @@ def _commands(*categories: Reply) -> list[str]:
 
 
 def _users(reply: Reply) -> dict[str, User]:
-    return users_of(line for line in _items(reply) if isinstance(line, bytes))
+    users = users_of(line for line in _items(reply) if isinstance(line, bytes))
+    return {name: user for name, user in users.items() if not identity_in(name)}  # each run derives those
 
 
 def _items(reply: Reply) -> list[Reply]:

@@ -16,6 +16,7 @@ from shardwright.app.hosts import catch_up, check_passwords, firewall, nodes_con
 from shardwright.app.hosts.configure_host import inspect_host, stage_changes
 from shardwright.app.hosts.hosts_over_ssh import open_connections, through_hosts
 from shardwright.app.hosts.left_out_sentinels import refuse_missing_sentinels
+from shardwright.app.hosts.member_identity import identified_on_hosts
 from shardwright.app.hosts.memory_share import measured_on_hosts
 from shardwright.app.hosts.pending_settings import PendingSettings
 from shardwright.app.hosts.run_hosts import RunHosts
@@ -166,6 +167,8 @@ class HostSite(RunHosts):
         self._left_out = [host.name for host in spec.hosts if names is not None and host.name not in names]
         self._shell = HostShell(connections, self._left_out, folder=folder_key(spec), spec=spec)
         environment = measured_on_hosts(environment, [host.spec for host in included], self._shell)
+        look = new_session(environment, HostsPlatform(connect=through_hosts(spec, connections)))
+        environment = identified_on_hosts(look, [host.spec for host in included], self._shell)
         spec = environment.spec
         self.allowed_on: dict[str, Collection[str]] = {}
         self.warned = False

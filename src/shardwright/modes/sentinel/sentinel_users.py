@@ -54,6 +54,8 @@ def sentinel_security(security: Security) -> Security:
 
 def sentinel_member_lines(security: Security, running: Collection[Users]) -> list[str]:
     """`member_lines` for the files of Sentinels. A line for `default` would close open ones."""
+    if not security.closed:
+        return []
     lines = member_lines(sentinel_security(security), running)
     return [line for line in lines if not security.open_sentinels or line.split()[1] != DEFAULT]
 

@@ -13,7 +13,7 @@ from typing import Any
 
 from shardwright.engines.acl_roles import Role
 from shardwright.engines.reserved_directives import PER_SERVER
-from shardwright.model.auth_state import DEFAULT, MEMBER_PREFIX, STAND_IN
+from shardwright.model.auth_state import DEFAULT, MEMBER_PREFIX, NO_PASSWORD, STAND_IN
 from shardwright.model.login import Login
 from shardwright.model.secret import Secret
 from shardwright.model.server_modules import Module
@@ -287,9 +287,14 @@ class Security:
         return self.password is not None or bool(self.users)
 
     @property
+    def has_logins(self) -> bool:
+        """Whether anybody logs in to the servers, if only their replicas."""
+        return self.closed or bool(self.member_users)
+
+    @property
     def restricts(self) -> bool:
-        """Whether servers have passwords or disabled commands."""
-        return self.closed or bool(self.denials)
+        """Whether servers have logins or disabled commands."""
+        return self.has_logins or bool(self.denials)
 
     @property
     def requires_login(self) -> bool:
@@ -323,6 +328,9 @@ class Security:
         # A standalone server needs no user for replicas, but its scripts need more than a limited `default` may do.
         if user.name == DEFAULT and (role is Role.SENTINEL or user.role is not Role.OPERATOR):
             user = self._first(Role.OPERATOR)
+        # A replica gives up if its login fails, even at an open server. A Sentinel goes on as `default`.
+        if self.identity and self.open and role is Role.REPLICATION and not user.valid:
+            user = replace(user, password=Secret(NO_PASSWORD))
         if not self.identity or not user.valid:
             return user
         return replace(user, name=f"{MEMBER_PREFIX}{role.value}:{self.identity}", hashes=())

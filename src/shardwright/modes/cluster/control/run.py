@@ -126,6 +126,7 @@ def preview_plan(topology: Topology, context: RunContext) -> PlanPreview:
     if rotation is None:
         return _foreseen(topology, context, context.transport)
     found = rotation.survey(_all_seats(topology))
+    rotation.refuse_strangers(found)
     if not rotation.security.closed:
         return _foreseen(topology, context, context.transport, rotation.forecast(found))
     if found.refusing:

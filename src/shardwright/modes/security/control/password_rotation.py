@@ -17,12 +17,15 @@ from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from functools import partial
 
+from shardwright.engines.acl_roles import Role
 from shardwright.errors import ApplyError, ObservationError
-from shardwright.model.auth_state import REPLICA, AuthState
+from shardwright.model.auth_state import REPLICA, AuthState, identity_in
+from shardwright.model.consent import missing_consent
 from shardwright.model.endpoint import Endpoint
+from shardwright.model.hazard_kind import HazardKind
 from shardwright.model.login import Login
 from shardwright.model.option_words import ENVIRONMENT
-from shardwright.model.plan import Phase, Step, steps_of
+from shardwright.model.plan import Hazard, Phase, Step, steps_of
 from shardwright.model.progress import Progress, no_progress
 from shardwright.model.seat import Seat
 from shardwright.model.security_steps import AdmitPassword, LimitUsers, RetirePassword, SetUsers, UsePassword
@@ -104,6 +107,7 @@ class Rotation:
         require_lock: fails if the run has lost its lock.
         record: the phases that this object has carried out.
         before_use: is called before servers or Sentinels change their login. It makes their files accept the new one.
+        allowed: the hazards that the user has allowed.
     """
 
     security: Security
@@ -115,6 +119,7 @@ class Rotation:
     require_lock: RequireLock = no_lock
     record: PhaseRecord = field(default_factory=PhaseRecord)
     before_use: Callable[[], object] = tuple
+    allowed: Collection[str] = ()
 
     @property
     def stale_files(self) -> bool:
@@ -171,7 +176,7 @@ class Rotation:
 
     def forecast(self, found: Survey) -> tuple[tuple[Phase, ...], tuple[Phase, ...]]:
         """The phases at the start and at the end of a deploy, as far as they are known now."""
-        if not self.security.closed:  # only disabled commands can differ
+        if not self.security.has_logins:  # only disabled commands can differ
             limit = limit_phase(found.standings)
             return (), () if limit is None else (limit,)
         wanted = valid(self.security)
@@ -200,12 +205,13 @@ class Rotation:
             ObservationError: ``password-refused``, ``password-untold`` or ``nodes-silent``, before anything is changed.
             ApplyError: ``password-not-admitted``: some servers did not apply the change.
         """
-        if not self.security.closed:
+        if not self.security.has_logins:
             return False
         everyone = tuple(seats)
         found = self.survey(everyone)
         if found.refusing:
             raise refused(found.refusing, self.security)
+        self.refuse_strangers(found)
         if not any(self.forecast(found)[0]):
             return found.open
         if found.unheard:
@@ -224,6 +230,28 @@ class Rotation:
             self.before_use()
             found = self._carry_out(self._use, found, progress)
         return found.open
+
+    def refuse_strangers(self, found: Survey) -> None:
+        """Refuse to give our users to a server of another deployment: nothing else keeps replicas from copying it.
+
+        Raises:
+            PlanError: ``hazard-not-allowed``.
+        """
+        own = self.security.member_user(Role.REPLICATION).name
+        members = sorted(seat for seat, server in found.standings.items() if server.user == own)
+        strangers = []
+        for seat, server in sorted(found.standings.items()):
+            if identity_in(server.user) and server.user != own and own in server.to_set:
+                strangers.append(seat)
+        if not members or not strangers:  # all get another name after a restore into another namespace
+            return
+        text = (
+            f"another deployment answers at {_listed(strangers)} than at {_listed(members)}, and one of them would "
+            "lose its data; check these addresses"
+        )
+        hazard = Hazard(HazardKind.OPENS_FOREIGN_DATA, strangers[0].name, text)
+        if refusal := missing_consent([hazard], self.allowed, "the plan"):
+            raise refusal
 
     def _save_added_user(self, found: Survey, progress: Progress) -> None:
         login = self.security.replication
@@ -254,7 +282,7 @@ class Rotation:
         phases = self.forecast(found)[1]
         if not phases or (read is not None and any(str(step) not in read for step in steps_of(phases))):
             return
-        if not self.security.closed:
+        if not self.security.has_logins:
             self._carry_out(limit_phase, found, progress)
             return
         unready = {

@@ -47,7 +47,7 @@ def check_passwords(
         yield from _logins(topology, rotation.survey(state.servers).standings, sentinels.standings, rotation)
         yield from unread(state.sentinels, sentinels.standings, context.security)
         yield from _sentinel_administrators(sentinels, context.security)
-    elif context.security.denials and rotation is not None:
+    elif context.security.restricts and rotation is not None:
         yield from standing_findings(rotation.survey(state.servers).standings)
 
 

@@ -179,7 +179,8 @@ def _admit(topology: Topology, context: RunContext) -> bool:
         for before_files in (True, False):  # the order of the plan, also in a run that writes no files
             with context.recording_rotation():
                 context.rotation.admit(topology.all_servers, context.progress, before_files=before_files)
-            sentinel_passwords.admit(topology, context, context.rotation, before_files=before_files)
+            if context.security.closed:
+                sentinel_passwords.admit(topology, context, context.rotation, before_files=before_files)
     return logins.context.closing
 
 

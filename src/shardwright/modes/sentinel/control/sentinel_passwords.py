@@ -126,8 +126,9 @@ def forecast(topology: Topology, context: RunContext) -> Forecast:
     if rotation is None:
         return Forecast(context)
     servers = rotation.survey(topology.all_servers)
+    rotation.refuse_strangers(servers)
     if not rotation.security.closed:
-        return Forecast(context, after=rotation.forecast(servers)[1])
+        return Forecast(context, *rotation.forecast(servers))
     if servers.refusing:
         raise refused(servers.refusing, rotation.security)
     sentinels = survey(topology, rotation)

@@ -62,7 +62,7 @@ def _ranges(text: str) -> Iterator[tuple[str, str, str]]:
     return (part.partition("-") for part in text.split(",") if part)
 
 
-def _address(digits: str) -> str:
+def proc_address(digits: str) -> str:
     """An address from /proc/net, which has 32-bit words with the bytes in reverse order; empty if it is invalid."""
     try:
         words = [bytes.fromhex(digits[at : at + 8])[::-1] for at in range(0, len(digits), 8)]
@@ -302,14 +302,14 @@ class _Reader:
             except ValueError:
                 continue
             pids: list[int | None] = [*owners.get(row[1], [])]
-            found += [((port, pid), _address(row[2])) for pid in pids or [None]]
+            found += [((port, pid), proc_address(row[2])) for pid in pids or [None]]
         return found
 
     def _peers(self) -> Iterator[Peer]:
         """Who is connected to our ports. On a socket for IPv6, an IPv4 client has a mapped address."""
         for row in self.all("firewall-peer"):
             try:
-                address, port = ip_address(_address(row[0])), int(row[1], 16)
+                address, port = ip_address(proc_address(row[0])), int(row[1], 16)
             except ValueError:
                 continue
             mapped = address.ipv4_mapped if isinstance(address, IPv6Address) else None

@@ -1,4 +1,4 @@
-"""Decides the `Security.identity` of a run on pods. The pods' Secret says which one they have."""
+"""Decides the `Security.identity` of a run on pods. Their files say which one they have."""
 
 from __future__ import annotations
 
@@ -20,12 +20,18 @@ def with_member_identity(api: Api, spec: ClusterSpec, *, installs: bool) -> Clus
     wanted = spec.identified(pod_identity(spec.name, spec.mode, spec.kubernetes, api.namespace))
     if not wanted.security.identity:
         return spec
-    lines = if_allowed(lambda: deployed_users(api, spec.name))
-    if lines is None or (not lines and if_allowed(lambda: api.get("ConfigMap", spec.name)) is None):
+    lines = if_allowed(lambda: _lines_with_users(api, spec))
+    if not lines:
         return wanted
     names = re.findall(r"^user (\S+)", lines, re.MULTILINE)
     deployed = next(filter(None, map(identity_in, names)), "")
-    # Pods that have no Secret would have to restart to mount one.
-    needs_restart = not lines and not spec.security.restricts
-    must_wait = not deployed and (needs_restart or bool(os.environ.get(OLD_REVISION)))
+    must_wait = not deployed and bool(os.environ.get(OLD_REVISION))
     return wanted if installs and not must_wait else spec.identified(deployed)
+
+
+def _lines_with_users(api: Api, spec: ClusterSpec) -> str:
+    """An open cluster has its users in the ConfigMap. Empty before the first deploy."""
+    if lines := deployed_users(api, spec.name):
+        return lines
+    files = (api.get("ConfigMap", spec.name) or {}).get("data") or {}
+    return str(files.get("server.conf", ""))
