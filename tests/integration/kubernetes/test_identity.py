@@ -46,6 +46,8 @@ def on_disks(kubernetes: KubernetesCluster, disks: Path, name: str, members: lis
         mode = [MODE, ("sentinel: {", "sentinel: {primary_name: cache, ")] if members == SERVERS else []
         pods.write(("name: cache", f"name: {name}"), ("aof: false", "aof: true"), *mode)
         yield pods
+    # A deleted namespace loses its pods first. With their long grace period, its claims would follow minutes later.
+    pods.kubectl("delete", "persistentvolumeclaims", "--all", "--wait=false")
     lab.kubectl("delete", *(f"pv/{space}-{member}" for member in members), timeout=300)
 
 
