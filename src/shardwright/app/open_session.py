@@ -9,13 +9,13 @@ from functools import partial
 
 from shardwright.app.environment import Environment
 from shardwright.app.front_end import FrontEnd
+from shardwright.app.hosts.new_identity import needs_identity
 from shardwright.app.request import Request
 from shardwright.app.session import NewSession, Session
 from shardwright.app.verbs import Lock, Login, Verb, verb_of
 from shardwright.model.hazard_kind import HazardKind
 from shardwright.model.progress import ProgressEvent
 from shardwright.model.run import Command
-from shardwright.platforms.hosts.identity import needs_identity
 from shardwright.platforms.hosts.platform import HostsPlatform
 from shardwright.platforms.platform import Platform
 from shardwright.spec.model import Transport

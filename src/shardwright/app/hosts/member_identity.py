@@ -12,6 +12,7 @@ from contextlib import closing
 from dataclasses import replace
 
 from shardwright.app.environment import Environment
+from shardwright.app.hosts.new_identity import needs_identity, new_identity
 from shardwright.app.session import Session
 from shardwright.model.auth_state import identity_in
 from shardwright.model.login import Login
@@ -19,7 +20,6 @@ from shardwright.model.run import Command
 from shardwright.model.wire import Silence
 from shardwright.parallel import run_parallel
 from shardwright.platforms.hosts.control.member_logins import MemberLogins, read_member_logins
-from shardwright.platforms.hosts.identity import needs_identity, new_identity
 from shardwright.ports import Shell
 from shardwright.server.replies import parse_settings
 from shardwright.server.restore_access import closed

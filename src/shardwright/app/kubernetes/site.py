@@ -14,6 +14,7 @@ from shardwright.app.down_members import skip_down_members
 from shardwright.app.environment import Environment
 from shardwright.app.front_end import FrontEnd
 from shardwright.app.job import Job
+from shardwright.app.kubernetes.member_identity import with_member_identity
 from shardwright.app.kubernetes.nodes import ready_nodes, unready_nodes, with_engine_image
 from shardwright.app.kubernetes.outside import Outside, refuse_unnamed_hosts
 from shardwright.app.kubernetes.skipped_pods import SkippedPods, restart_text
@@ -38,7 +39,6 @@ from shardwright.platforms.kubernetes.control.client.kubeconfig import login
 from shardwright.platforms.kubernetes.control.failures.lost_nodes import lost_nodes
 from shardwright.platforms.kubernetes.control.platform import KubernetesPlatform, Rollout
 from shardwright.platforms.kubernetes.control.pods.watch_pods import read_pods
-from shardwright.platforms.kubernetes.control.records.member_identity import with_member_identity
 from shardwright.platforms.kubernetes.control.records.password_record import with_rotations
 from shardwright.platforms.kubernetes.control.records.secrets import secret_fields
 from shardwright.platforms.kubernetes.control.records.stored_ca import ca_secret, read_ca

@@ -225,7 +225,7 @@ def _configuration(spec: ClusterSpec, server: Process) -> tuple[list[str], list[
     """The lines of the server's configuration: public ones, and those with users and passwords."""
     lines = server.files[0].render(home_of(spec, pods_of(spec), server)).splitlines()
     # The login of an open cluster's replicas is public, and its pods would have to restart to mount a Secret.
-    if spec.mode.sharded and not spec.identified("").security.restricts:
+    if server.needs.watchers is None and not spec.identified("").security.restricts:
         return lines, []
     secret = [line for line in lines if line.partition(" ")[0] in SECRETS]
     return [line for line in lines if line not in secret], secret
