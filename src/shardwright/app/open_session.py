@@ -3,13 +3,13 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import ExitStack, contextmanager
 from dataclasses import replace
 from functools import partial
 
 from shardwright.app.environment import Environment
 from shardwright.app.front_end import FrontEnd
-from shardwright.app.hosts.new_identity import needs_identity
+from shardwright.app.member_identity import ask_servers, commonest, identified, needs_identity
 from shardwright.app.request import Request
 from shardwright.app.session import NewSession, Session
 from shardwright.app.verbs import Lock, Login, Verb, verb_of
@@ -52,7 +52,7 @@ def open_session(environment: Environment, request: Request, front_end: FrontEnd
     elif lock or verb.supervises or verb.checks_hosts or environment.spec.transport is Transport.SSH:
         from shardwright.app.hosts.hosts_over_ssh import servers_platform
 
-        environment = _with_identity(_with_memory(environment, verb, new_session, logs_in=True), new_session)
+        environment = _with_identity(_with_memory(environment, verb, new_session, logs_in=True), request, new_session)
         with servers_platform(
             environment,
             lock=lock,
@@ -65,20 +65,22 @@ def open_session(environment: Environment, request: Request, front_end: FrontEnd
             session: Session = new_session(environment, platform)
             yield session
     else:
-        environment = _with_identity(_with_memory(environment, verb, new_session, logs_in=False), new_session)
+        environment = _with_identity(_with_memory(environment, verb, new_session, logs_in=False), request, new_session)
         yield new_session(environment, HostsPlatform())
 
 
-def _with_identity(environment: Environment, new_session: NewSession) -> Environment:
-    """The environment with the identity that its servers use, for a run that reads no files."""
-    if not needs_identity(environment.spec):
+def _with_identity(environment: Environment, request: Request, new_session: NewSession) -> Environment:
+    """The environment with the identity that most of its servers use, for a run that reads no files."""
+    spec, connect = environment.spec, None
+    if not needs_identity(spec, request.command):
         return environment
-    from shardwright.app.hosts.hosts_over_ssh import open_connections, through_hosts
-    from shardwright.app.hosts.member_identity import identified_by_servers
+    with ExitStack() as opened:
+        if spec.transport is Transport.SSH:
+            from shardwright.app.hosts.hosts_over_ssh import open_connections, through_hosts
 
-    with open_connections() as connections:
-        platform = HostsPlatform(connect=through_hosts(environment.spec, connections))
-        return identified_by_servers(new_session(environment, platform))
+            connect = through_hosts(spec, opened.enter_context(open_connections(spec.hosts)))
+        session = new_session(environment, HostsPlatform(connect=connect))
+        return identified(session, commonest(ask_servers(session, spec.hosts)))
 
 
 def _with_memory(environment: Environment, verb: Verb, new_session: NewSession, *, logs_in: bool) -> Environment:

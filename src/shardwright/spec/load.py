@@ -208,7 +208,7 @@ def _spec(made: Draft, secrets: Mapping[str, Secret], named: tuple[UserSpec, ...
             secrets.get("previous"),
             secrets.get("retired"),
             named,
-            identity=pod_identity(at["name"], mode, pods, pods.namespace if pods else ""),
+            identity=_identity(at["name"], mode, pods, pods.namespace if pods else ""),
             has_sentinels=mode is Mode.SENTINEL,
             denials=made.denials,
             open_sentinels=sentinel.is_open(made) and ("password" in secrets or bool(named)),
@@ -234,7 +234,12 @@ def _spec(made: Draft, secrets: Mapping[str, Secret], named: tuple[UserSpec, ...
     )
 
 
-def pod_identity(name: str, mode: Mode, pods: KubernetesSpec | None, namespace: str) -> str:
+def in_namespace(spec: ClusterSpec, namespace: str) -> ClusterSpec:
+    """The spec with the identity of its pods there. The file may leave the namespace to the kubeconfig."""
+    return spec.identified(_identity(spec.name, spec.mode, spec.kubernetes, namespace))
+
+
+def _identity(name: str, mode: Mode, pods: KubernetesSpec | None, namespace: str) -> str:
     """See `Security.identity`. A name is unique only in a namespace."""
     if pods is None or not namespace or mode is Mode.STANDALONE:
         return ""

@@ -8,7 +8,7 @@ import re
 from shardwright.model.auth_state import identity_in
 from shardwright.platforms.kubernetes.control.client.api import Api, if_allowed
 from shardwright.platforms.kubernetes.control.records.password_record import deployed_users
-from shardwright.spec.load import pod_identity
+from shardwright.spec.load import in_namespace
 from shardwright.spec.model import ClusterSpec
 
 OLD_REVISION = "SHARDWRIGHT_OLD_REVISION"
@@ -17,7 +17,7 @@ OLD_REVISION = "SHARDWRIGHT_OLD_REVISION"
 
 def with_member_identity(api: Api, spec: ClusterSpec, *, installs: bool) -> ClusterSpec:
     """The spec with its identity. Only a run that writes files may change it: servers lose other users at a start."""
-    wanted = spec.identified(pod_identity(spec.name, spec.mode, spec.kubernetes, api.namespace))
+    wanted = in_namespace(spec, api.namespace)
     if not wanted.security.identity:
         return spec
     lines = if_allowed(lambda: _lines_with_users(api, spec))
