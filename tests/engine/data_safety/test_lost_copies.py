@@ -24,7 +24,7 @@ from shardwright.modes.replication.recovery import STALE, recover
 from shardwright.platforms.kubernetes.control.pods.look_pods import Places
 
 pytestmark = pytest.mark.engine
-NOTE = (ROOT / "templates/kubernetes/link-note.sh.j2").read_text()
+NOTE = "".join((ROOT / "templates/kubernetes" / name).read_text() for name in ("lines.sh", "link-note.sh.j2"))
 
 
 def fenced(stopped):
@@ -39,7 +39,7 @@ class Probes:
 
     def run(self, name, function, said=""):
         (home := self.directory / f"probe-{name}").mkdir(exist_ok=True)
-        script = f"set -u\nsaid=$1\n{NOTE.replace('{{ config_root }}', str(home))}\n{function}"
+        script = f"set -u\nsaid=$1 newline='\n'\n{NOTE.replace('{{ config_root }}', str(home))}\n{function}"
         return subprocess.run(["sh", "-c", script, "sh", said], capture_output=True, text=True, timeout=60).stdout
 
     def probe(self, name, client):

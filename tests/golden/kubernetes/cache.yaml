@@ -247,6 +247,39 @@ data:
         esac
     }
 
+    # Most of a probe's cost is the processes that it starts. So these functions use only the shell, and print nothing.
+
+    # PATTERN [EXCEPTION]: sets `line` to the first line of `said` that matches, and `previous` to the value before it.
+    find_line() {
+        previous='' IFS=$newline
+        set -f
+        for line in $said ''; do
+            # shellcheck disable=SC2254  # they are patterns
+            case $line in
+            '$'*) ;; # the length of the next value
+            ${2-}) previous=$line ;;
+            $1) break ;;
+            *) previous=$line ;;
+            esac
+        done
+        set +f
+        unset IFS
+        [ -n "$line" ]
+    }
+
+    use_login() { # FILE [DIRECTIVE of the user, DIRECTIVE of the password]: sets `secret`, by default to the login of replicas
+        login='' secret=''
+        [ -f "$1" ] || return 0
+        set -- "$1" "${2:-masteruser} " "${3:-masterauth} "
+        while IFS= read -r line || [ -n "$line" ]; do
+            case $line in
+            "$2"*) login=${line#"$2"} ;;
+            "$3"*) secret=${line#"$3"} ;;
+            esac
+        done <"$1"
+        secret=${login:+$login }$secret
+    }
+
     # Clients reach only pods that are ready, so only members may be. The kubelet puts what a probe prints into an Event.
     unready() { # REASON
         echo "$1"
@@ -265,10 +298,12 @@ data:
     # A deleted pod leaves the Service at once, but each node learns that later, and sends it new clients meanwhile.
     linger() { sleep 3; }
 
+    never_synced() { find_line master_link_down_since_seconds:-1; }
+
     require_answer() { # after a password change, a healthy server may refuse our password
-        printf '%s\n' "$said" | grep -q '^+PONG\|^-NOAUTH' && return 0
+        case $newline$said in *"$newline+PONG"* | *"$newline-NOAUTH"*) return 0 ;; esac
         # A held replica refuses PING. The later checks say what it waits for.
-        [ "$(printf '%s\n' "$said" | grep -cE '^-MASTERDOWN|^master_link_down_since_seconds:-1$')" != 2 ] || return 0
+        find_line '-MASTERDOWN*' && never_synced && return 0
         words=$(printf '%s\n' "$said" | grep -v '^+OK$\|^$' | tail -n 1)
         unready "its server does not answer PING: ${words:-no answer in $patience s}"
     }
@@ -369,16 +404,19 @@ data:
 
     note_link() {
         case $said in *master_link_status:up*) ;; *) return 0 ;; esac
-        silence=${said#*master_last_io_seconds_ago:}
-        silence=${silence%%[!0-9]*}
-        [ -z "$silence" ] || echo $(($(date +%s) - silence)) >"$link_note"
+        find_line 'master_last_io_seconds_ago:[0-9]*' || return 0
+        silence=${line#*:}
+        find_line 'server_time_usec:*' || return 0
+        echo $((${line#*:} / 1000000 - silence)) >"$link_note"
     }
 
     link_age() { [ -s "$link_note" ] && read -r last_heard <"$link_note" && echo $(($(date +%s) - last_heard)); }
 
     # Peers know this pod by the address of its own Service, which stays when the pod gets another address. The kubelet passes
     # it to the container in this variable.
-    service=$(printf '%s_SERVICE_HOST' "$HOSTNAME" | tr 'a-z-' 'A-Z_')
+    stateful_set=${HOSTNAME%-*}
+    service=CACHE_SHARD_${stateful_set##*-}_${HOSTNAME##*-}_SERVICE_HOST
+    address=
     eval "address=\${$service-}"
     # Not `localhost`: musl gives ::1 for it first, and busybox tries only one address.
     case $address in *:*) loopback=::1 ;; *) loopback=127.0.0.1 ;; esac
@@ -397,8 +435,7 @@ data:
     }
 
     ask() { # COMMAND...: sets `said`
-        secret=
-        [ ! -f "$passwords" ] || secret=$(login_of "$passwords")
+        use_login "$passwords"
         talk "$loopback" "$port" "$@" PING || true
     }
 
@@ -406,16 +443,25 @@ data:
     # later, it stays one: it still serves the others. A map alone is not enough: Valkey's peers meet an empty server that
     # they find at a known address.
     require_member() {
-        slots=$(printf '%s\n' "$said" | sed -n 's/^cluster_slots_assigned://p')
+        find_line 'cluster_slots_assigned:*'
+        slots=${line#*:}
         if [ -z "$slots" ]; then
             as_before
-        elif printf '%s\n' "$said" | awk '$3 ~ /myself,master/ && NF == 8 { empty = 1 } END { exit !empty }'; then
+        elif find_line '* myself,master*connected'; then # slots would follow
             outside 'it has no slots and no primary'
         elif [ "$slots" = 16384 ] || was member; then
             member
         else
             outside "it knows the owners of only $slots of 16384 slots"
         fi
+    }
+
+    # Votes arrive on the links that its peers open. Dead peers open none, so wait for these links only after a start.
+    require_peers() {
+        find_line 'uptime_in_seconds:*' && [ "${line#*:}" -lt 30 ] || return 0
+        find_line 'cluster_known_nodes:*' || return 0
+        links=$(printf '%s\n' "$said" | grep -cx from)
+        [ "$links" -ge $((${line#*:} - 1)) ] || unready 'its replica waits for its peers'
     }
 
     case ${1-} in
@@ -441,15 +487,10 @@ data:
         require_answer
         require_member
         require_saved
-        # Votes arrive on the links that its peers open. Dead peers open none, so wait for these links only after a start.
-        lacks=$(printf '%s\n' "$said" | awk -F : '
-            { field[$1] = $2; links += ($0 == "from") }
-            END {
-                if (field["role"] != "slave") exit
-                if (field["master_link_down_since_seconds"] == -1) print "has not copied its primary yet"
-                else if (links < field["cluster_known_nodes"] - 1 && field["uptime_in_seconds"] < 30) print "waits for its peers"
-            }')
-        [ -z "$lacks" ] || unready "its replica $lacks"
+        if find_line role:slave; then
+            ! never_synced || unready 'its replica has not copied its primary yet'
+            require_peers
+        fi
         ;;
     reach) # HOST PORT: prints the answer to a PING on one line
         secret=
