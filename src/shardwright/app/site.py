@@ -70,7 +70,7 @@ class Site(Protocol):
         """
 
     def awaiting_engine(self) -> Collection[Seat]:
-        """The running servers whose program `prepare` replaces on their host."""
+        """The running servers whose program `prepare` replaces on their host, or in their StatefulSet."""
 
     def new_processes(self) -> Collection[str]:
         """The names of the seats on which `prepare` starts a process for the first time."""
@@ -167,6 +167,12 @@ class Healing(Protocol):
 
     def replace_lost_members(self, recoveries: Sequence[Recovery], promote: Callable[[], object]) -> None:
         """Judge the lost copies, call `promote`, and have the members made again. Inspect the site again afterwards."""
+
+    def await_unrepaired(self) -> bool:
+        """Wait for the members that are down, and that the deploy's changes can't repair. Returns whether there were any."""
+
+    def refuse_unrepaired(self) -> None:
+        """For a preview: raise the error of `await_unrepaired`, if these members have failed."""
 
     def restore_spread(self, converge: Callable[[], object]) -> None:
         """After a proof: move replicas to machines that have come, and call `converge` after each."""

@@ -1,15 +1,20 @@
 """Upgrades that nobody watches restart only what they must. The judges are kubectl and redis-py."""
 
+import os
 import secrets
+import signal
 
 import pytest
 from tests.kit.pods.deployment import import_engine, pods_of
 from tests.kit.pods.reconciling import reconciler_of
-from tests.kit.pods.sentinel_pods import MODE, no_write_lost
+from tests.kit.pods.sentinel_pods import MODE, import_programs, no_write_lost
+from tests.kit.projects.environments import NEXT
+from tests.kit.waiting import wait_for
 
 pytestmark = [pytest.mark.kubernetes, pytest.mark.timeout(900)]
 STANDALONE = (MODE[0], "mode: standalone")
 RESTART = "--allow=restarts-without-replica"
+MISTYPED = "docker.io/local/mistyped:1"
 ROLLOUT = ("rollout", "restart", "statefulset", "-l", "shardwright/cluster=cache")
 
 
@@ -28,7 +33,8 @@ def field(line):
 
 def run(pods, *words, code=0):
     found, output = pods.run(*words)
-    assert found == code, output
+    print(*words, output)  # shown after a failure
+    assert found == code
     return " ".join(output.split())
 
 
@@ -50,6 +56,104 @@ def roll(reconciler):
     pods.kubectl(*ROLLOUT)
     reconciler.until(lambda: not before & pods.uids(), "new pods", limit=280)
     reconciler.until_phase("Proved")
+
+
+def another_tag(pods):
+    image = f"{pods.image}-next"
+    for node in pods.lab.nodes:
+        node.exec("ctr", "--namespace=k8s.io", "images", "tag", "--force", pods.image, image)
+    return image
+
+
+def contents(pods):
+    """What a deploy writes."""
+    output = "--output=jsonpath={.items[*].data} {.items[*].spec}"
+    return pods.kubectl("get", "configmaps,secrets,statefulsets", "--selector=shardwright/cluster", output)
+
+
+def test_neither_a_label_nor_a_mistyped_image_stops_the_only_server(pods):
+    pods.write(STANDALONE)
+    run(pods, "deploy")
+    before = pods.uids()
+    pods.write(STANDALONE, (pods.image, MISTYPED))
+    assert "[image-unusable]" in run(pods, "deploy", RESTART, code=5)
+    assert MISTYPED not in pods.kubectl("get", "statefulsets", "--output=json")
+    pods.write(STANDALONE, field("labels: {version: b}"))
+    run(pods, "deploy")
+    assert selected(pods, "version=b") == before
+
+
+@pytest.mark.long
+def test_the_only_server_gets_only_images_and_limits_that_work(pods):
+    pods.write(STANDALONE)
+    run(pods, "deploy")
+    pods.clients()[0].setrange("large", 40_000_000, "x")
+    before, empty = pods.uids(), "docker.io/local/no-engine:1"
+    import_programs(pods.lab, pods.directory, empty, {"/bin/dash": "/bin/dash"})
+    users = "users: {metrics: {role: exporter, password: {env: NEXT_PASSWORD}}}"
+    for change, code, words in (
+        ((pods.image, empty), 5, "valkey-server: not found"),
+        (("engine:", f'{users}\nexporter: {{image: "{MISTYPED}"}}\nengine:'), 5, "ErrImageNeverPull"),
+        (field("resources: {limits: {memory: 32Mi}}"), 4, "could not load its data"),
+    ):
+        pods.write(STANDALONE, change)
+        assert words in run(pods, "deploy", RESTART, code=code)
+        assert pods.uids() == before
+
+    pods.write(STANDALONE, (pods.image, another_tag(pods)))
+    assert "image-untried" not in run(pods, "deploy", RESTART)
+    assert "try the image" not in run(pods, "deploy")
+    pods.kubectl("create", "quota", "full", "--hard=count/statefulsets.apps=1")
+    pods.kubectl("wait", "quota/full", "--for=jsonpath={.status.used}", "--timeout=55s")
+    pods.write(STANDALONE)
+    assert "image-untried" in run(pods, "deploy", RESTART)
+    assert pods.clients()[0].strlen("large") == 40_000_001
+
+
+@pytest.mark.long
+@pytest.mark.parametrize(
+    ("shape", "consent"),
+    [
+        ((MODE[0], 'mode: sentinel\nsettings: {min-replicas-to-write: "2"}'), "pauses-writes"),
+        (("engine:", "replicas: 0\nengine:"), "restarts-without-replica"),
+    ],
+    ids=["sentinel", "cluster"],
+)
+def test_beside_a_pod_without_its_image_only_an_allowed_repair_is_written(pods, shape, consent):
+    pods.write(shape)
+    run(pods, "deploy")
+    name = pods.kubectl("get", "pods", "--output=name").split()[-1]
+    pods.kubectl("set", "image", name, f"server={MISTYPED}")
+    wait_for(lambda: "ErrImageNeverPull" in pods.kubectl("get", name, "--output=json"), limit=180)
+    before, image = contents(pods), another_tag(pods)
+    pods.write(shape, (pods.image, image))
+    for words in (("deploy", "--dry"), ("deploy",)):
+        assert f"--allow {consent}" in run(pods, *words, code=4)
+    assert contents(pods) == before
+    run(pods, "deploy", f"--allow={consent}")
+    images = "--output=jsonpath={.items[*].spec.containers[0].image}"
+    assert pods.kubectl("get", "pods", "--selector=shardwright/shard", images).split() == [image] * 3
+
+
+@pytest.mark.long
+def test_a_plain_deploy_changes_nothing_beside_a_pod_that_it_does_not_repair(pods):
+    pods.write(MODE)
+    run(pods, "deploy")
+    *living, replica = pods.clients()
+    assert replica.role()[0] == b"slave"
+    name, mark = "cache-server-2", "/data/6379/.shardwright-pod"
+    pods.shell(name, f"rm {mark} && mkdir {mark}")
+    os.kill(pods.pid(name), signal.SIGKILL)
+    wait_for(lambda: "CrashLoopBackOff" in pods.kubectl("get", "pod", name, "--output=json"), limit=180)
+    before = contents(pods)
+    pods.write(MODE, ("security: {password:", "security: {password: {env: NEXT_PASSWORD}, previous:"))
+    assert "--allow skips-down-members" in run(pods, "deploy", code=5)
+    assert contents(pods) == before
+    assert [len(server.acl_getuser("default")["passwords"]) for server in living] == [1, 1]
+
+    pods.kubectl("exec", name, "--container=sentinel", "--", "rmdir", mark)
+    run(pods, "deploy")
+    assert [server.ping() for server in pods.clients(NEXT)] == [True] * 3
 
 
 @pytest.mark.long

@@ -106,6 +106,7 @@ def check_plan(session: Session, supervisor: Supervisor | None, *, knows_options
 
 def check_upgrade(session: Session, restarted: Collection[Seat]) -> None:
     """Ask for the consents of these restarts, although a stopped member prevents a plan."""
+    session.find_servers()
     with session.context() as context:
         if not context.restarts:
             return
@@ -114,5 +115,7 @@ def check_upgrade(session: Session, restarted: Collection[Seat]) -> None:
             transport = rotation.transport_with_working_logins(rotation.survey(restarted))
         hazards = session.mode.upgrade_hazards(replace(context, transport=transport), restarted)
     if refusal := missing_consent(hazards, session.request.allow, "the plan"):
+        if session.environment.spec.kubernetes is not None:  # the kubelet starts what it can
+            raise refusal
         line = session.environment.worded(f"shardwright start {ENVIRONMENT}")
         raise refusal.amended(context={"to start the stopped members with the installed engine": line})

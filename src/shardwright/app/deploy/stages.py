@@ -152,6 +152,7 @@ class Deploy:
             _Stage.check(self.check_saved_plan),
             _Stage(self.replace_lost_members, self._preview_lost_members),
             _Stage.check(self.check_running_servers),
+            _Stage(self.await_unrepaired, self._preview_unrepaired),
             _Stage(self.prepare_running_servers),
             _Stage(self.prepare),
         )
@@ -298,6 +299,30 @@ class Deploy:
                     session, None if self._has_plan_file else supervisor, knows_options=knows_options
                 )
         return refusals
+
+    def await_unrepaired(self) -> None:
+        """End the run before its first write, if a pod stays down that it would not repair."""
+        if self._repairs_data or (healing := self.session.site.healing()) is None:
+            return
+        # `prepare` may still find work on a disk that it has yet to mount.
+        if any(member.pending and not member.running for one in self.recoveries for member in one.shard.members):
+            return
+        with self._rescuing():
+            if not healing.await_unrepaired():
+                return
+        # These members could not be asked before.
+        self.inspect()
+        self.check_running_servers()
+
+    def _preview_unrepaired(self) -> None:
+        if not self._repairs_data and (healing := self.session.site.healing()) is not None:
+            healing.refuse_unrepaired()
+
+    @property
+    def _repairs_data(self) -> bool:
+        """Whether `prepare` promotes replicas or works on disks, which may be what a member waits for."""
+        plan = self.recovery.plan
+        return self.restores or bool(plan.at_once or plan.before_start)
 
     def prepare_running_servers(self) -> None:
         """Make the running servers and Sentinels accept the new password, before any file has it.

@@ -15,6 +15,7 @@ from shardwright.app.data_safety.recovery import survey
 from shardwright.app.executor import execute
 from shardwright.app.job import Job, PlatformStep
 from shardwright.app.kubernetes.respread import Respread
+from shardwright.app.kubernetes.stuck_pods import StuckPods
 from shardwright.app.session import Session
 from shardwright.errors import PlanError
 from shardwright.model.consent import missing_consent
@@ -100,6 +101,14 @@ class PodHealing:
             )
             recoveries = survey(self.session)
         execute(self.session, Replacement(self.platform, self.rollout, recoveries, promote))
+
+    def await_unrepaired(self) -> bool:
+        """See `Healing.await_unrepaired`."""
+        return StuckPods(self.session, self.platform, self.rollout).wait()
+
+    def refuse_unrepaired(self) -> None:
+        """See `Healing.refuse_unrepaired`."""
+        StuckPods(self.session, self.platform, self.rollout).refuse()
 
     def restore_spread(self, converge: Callable[[], object]) -> None:
         """See `Healing.restore_spread`."""

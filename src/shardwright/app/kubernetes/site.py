@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
-from contextlib import contextmanager
+from contextlib import closing, contextmanager
 from dataclasses import dataclass, field, replace
 from datetime import datetime
 from functools import partial
@@ -17,7 +17,7 @@ from shardwright.app.job import Job
 from shardwright.app.kubernetes.member_identity import with_member_identity
 from shardwright.app.kubernetes.nodes import ready_nodes, unready_nodes, with_engine_image
 from shardwright.app.kubernetes.outside import Outside, refuse_unnamed_hosts
-from shardwright.app.kubernetes.skipped_pods import SkippedPods, restart_text
+from shardwright.app.kubernetes.skipped_pods import TIMEOUT, SkippedPods, restart_text
 from shardwright.app.request import Request
 from shardwright.app.session import NewSession, Session
 from shardwright.app.verbs import verb_of
@@ -33,6 +33,7 @@ from shardwright.model.refusals import as_one, collected
 from shardwright.model.report import Finding, Report
 from shardwright.model.run import Command
 from shardwright.model.seat import Seat
+from shardwright.model.wire import Silence
 from shardwright.modes.mode import RunResult
 from shardwright.platforms.kubernetes.control.client.api import Api
 from shardwright.platforms.kubernetes.control.client.kubeconfig import login
@@ -43,6 +44,7 @@ from shardwright.platforms.kubernetes.control.records.password_record import wit
 from shardwright.platforms.kubernetes.control.records.secrets import secret_fields
 from shardwright.platforms.kubernetes.control.records.stored_ca import ca_secret, read_ca
 from shardwright.platforms.kubernetes.control.rollout.accept_logins import secret_with_users
+from shardwright.platforms.kubernetes.control.rollout.pod_memory import gets_lower_limit, refuse_outgrown
 from shardwright.platforms.kubernetes.control.storage.restores import (
     claims_of_pods,
     is_closed,
@@ -53,11 +55,12 @@ from shardwright.platforms.kubernetes.control.storage.unreached_data import pods
 from shardwright.platforms.kubernetes.control.storage.volumes import has_new_volume, read_claims
 from shardwright.platforms.kubernetes.manifests import pods_of
 from shardwright.platforms.kubernetes.nodes import NodeImage
-from shardwright.platforms.kubernetes.pod_names import declared_seats, set_name
+from shardwright.platforms.kubernetes.pod_names import declared_seats
 from shardwright.platforms.kubernetes.pods import PodState
 from shardwright.platforms.kubernetes.standalone import pods_without_sentinel
 from shardwright.ports import Supervisor
 from shardwright.server.pending_settings import BusSwitch
+from shardwright.server.replies import number, parse_fields, text_of
 from shardwright.server.users import UserLines
 from shardwright.spec.model import ClusterSpec
 
@@ -165,8 +168,22 @@ class PodSite:
             if pods and not request.restart:
                 text = f"{pods[0].name} gets its Sentinel only by a restart, and this run may restart nothing"
                 refusals.append(PlanError("option-refused", text, hint="leave out restart=no"))
+            with collected(refusals):
+                self._refuse_outgrown_limit(rollout)
         if refusals:
             raise as_one(refusals)
+
+    def _refuse_outgrown_limit(self, rollout: Rollout) -> None:
+        """No replica tries a lower limit on memory for a standalone server."""
+        spec = self.platform.spec
+        if not self.platform.needs.alone or not any(gets_lower_limit(spec, pod) for pod in rollout.pods.values()):
+            return
+        seats = [seat for seat in self.platform.running() if seat.name in self.platform.places.endpoints]
+        with closing(self.session.transport()) as transport:
+            answers = transport.ask(dict.fromkeys(seats, (("INFO", "memory"),)), timeout=TIMEOUT)
+        for seat, answer in answers.items():
+            if not isinstance(answer, Silence) and isinstance(answer[0], bytes):
+                refuse_outgrown(spec, seat.name, number(parse_fields(text_of(answer[0])), "used_memory"))
 
     def forecast(self) -> tuple[PlaceForecast, ...]:
         """See `Site.forecast`."""
@@ -215,22 +232,29 @@ class PodSite:
 
     def expected_supervisor(self) -> Supervisor | None:
         """See `Site.expected_supervisor`."""
-        platform, rollout = self.platform, self._rollout
-        if rollout is None or not self._unchanged:
-            return None
-        new = self._new_seats(rollout)
-        growing_sets = tuple(set_name(platform.spec.name, seat.shard) for seat in new)
-        for change in rollout.changes:
-            if change.manifest.name.startswith(growing_sets):
-                continue
-            # A consent that nobody gives must not keep the reconciler from replacing a deleted object.
-            if platform.unattended and not change.fields:
-                return None
-        return platform.supervisor_after(rollout, [seat.name for seat in new])
+        rollout = self._rollout_to_judge()
+        return None if rollout is None else self.platform.supervisor_after(rollout, self.new_processes())
 
-    def awaiting_engine(self) -> tuple[()]:
-        """None: a pod keeps its image, also after a crash of its server."""
-        return ()
+    def awaiting_engine(self) -> list[Seat]:
+        """See `Site.awaiting_engine`. From then on, each eviction gives a server the new image."""
+        rollout = self._rollout_to_judge()
+        if rollout is None:
+            return []
+        paths = [field.path for one in rollout.changes if one.manifest.kind == "StatefulSet" for field in one.fields]
+        if not any(path.startswith("spec.template.spec.containers") for path in paths):
+            return []
+        image = pods_of(self.platform.spec).image
+        names = {name for name, pod in rollout.pods.items() if pod.answers and not pod.has_image(image)}
+        return [seat for seat in self.platform.running() if seat.name in names and seat not in self.session.down]
+
+    def _rollout_to_judge(self) -> Rollout | None:
+        """The rollout, if its restarts need their consents before it is written."""
+        if self._rollout is None or not self._unchanged:
+            return None
+        # A consent that nobody gives must not keep the reconciler from replacing a deleted object.
+        if self.platform.unattended and self._rollout.restores_object(self.new_processes()):
+            return None
+        return self._rollout
 
     def new_processes(self) -> set[str]:
         """See `Site.new_processes`."""

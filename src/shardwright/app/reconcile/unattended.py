@@ -114,6 +114,14 @@ class _UnattendedDeploy(Deploy):
         self.repairs.make()  # first, because the volume of a broken pod may take minutes to read
         super().survey()
 
+    def check_running_servers(self) -> None:
+        try:
+            super().check_running_servers()
+        except PlanError as refusal:
+            if leave_servers_in_reach(refusal.parts):
+                self.repairs.make(is_blocked=True)
+            raise
+
     def converge(self) -> None:
         if self.quiet_pods is not None:
             _give_way(self.api, self.quiet_pods, self.session)
@@ -156,13 +164,13 @@ class Repairs:
     session: Session
     _last_look: float = 0.0
 
-    def make(self) -> None:
-        """If a pod is down, let the servers that have come back empty join. A failure is only a warning."""
+    def make(self, *, is_blocked: bool = False) -> None:
+        """If a pod is down or the deploy is blocked, let empty servers join. A failure is only a warning."""
         session, platform = self.session, self._platform
         try:
             pods = read_pods(platform.api, platform.spec.name)
             down = silent_pods([seat.name for seat in declared_seats(platform.spec)], pods)
-            if down and any(pod.answers and not pod.ready for pod in pods.values()):
+            if (down or is_blocked) and any(pod.answers and not pod.ready for pod in pods.values()):
                 platform.look_at(pods)
                 recovery.promote_orphans(session)
                 with session.context() as context:

@@ -34,6 +34,24 @@ def changed_labels(old: Object, new: Object) -> dict[str, str | None]:
     return {name: after.get(name) for name in {*before, *after} if before.get(name) != after.get(name)}
 
 
+def new_images(old: Object, new: Object) -> list[str]:
+    """The images of the `new` template that a pod of the `old` one has not pulled, or not in that way."""
+    known = pull_policies(old)
+    if (old["spec"].get("imagePullSecrets") or []) != (new["spec"].get("imagePullSecrets") or []):
+        known = {}
+    images = []
+    for image, policy in pull_policies(new).items():
+        if image not in known or policy not in (None, known[image]):
+            images.append(image)
+    return images
+
+
+def pull_policies(template: Object) -> dict[str, str | None]:
+    """The images of a template, each with its `imagePullPolicy`; None for the default."""
+    containers = (*template["spec"].get("initContainers", ()), *template["spec"]["containers"])
+    return {one["image"]: one.get("imagePullPolicy") for one in containers}
+
+
 def annotations_of(pod: Object) -> dict[str, str]:
     """A copy of the annotations of a pod or template."""
     return dict(pod["metadata"].get("annotations") or {})

@@ -1,9 +1,9 @@
-"""Pods like those of the servers, without data: one tries the modules, and one gives a copy of the engine. Pure."""
+"""Pods like those of the servers, without data: they try modules or images, or give a copy of the engine. Pure."""
 
 from __future__ import annotations
 
 import json
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from copy import deepcopy
 from typing import Any
 
@@ -11,6 +11,7 @@ from shardwright.engines import engine_of
 from shardwright.model.process import SERVER
 from shardwright.platforms.kubernetes.manifests import pods_of
 from shardwright.platforms.kubernetes.ownership import INSTANCE, MANAGED_BY
+from shardwright.platforms.kubernetes.template_changes import pull_policies
 from shardwright.platforms.module_trial import trial_script
 from shardwright.rendering import render
 from shardwright.spec.model import ClusterSpec
@@ -19,6 +20,16 @@ from shardwright.spec.text.yaml_lines import read_yaml
 TRIAL = "shardwright/module-trial"
 """The label of the trial pod. It lacks the labels by which Services and deploys find members."""
 LOADED = "modules loaded"
+STARTED = "started:"
+_TRY_IMAGE = f"""\
+exec >/dev/termination-log 2>&1
+has() {{ command -v "$1" >/dev/null; }}
+if ! has awk || ! has sed || ! {{ has bash || has busybox || has nc; }}; then
+    echo 'it lacks awk, sed, or all of bash, busybox and nc'
+    exit
+fi
+sh -c "$1" sh /tmp && echo {STARTED} && "$2" -v
+"""
 _OUR_VOLUMES = ("config", "secret", "tls", "sidecars", "data")
 _OUR_CONTAINERS = ("hosts", "sentinel")
 _NOT_FOR_TRIAL = ("startupProbe", "livenessProbe", "readinessProbe", "lifecycle", "ports")
@@ -44,6 +55,40 @@ def trial_set(spec: ClusterSpec, stateful_set: str) -> dict[str, Any]:
         "terminationMessagePath": "/dev/termination-log",
     }
     return _single_set(spec, trial_name(spec), whole["spec"]["template"], fields)
+
+
+def image_set(
+    spec: ClusterSpec,
+    name: str,
+    template: Mapping[str, Any],
+    images: Sequence[str],
+    node: str,
+    resources: Mapping[str, Any],
+) -> dict[str, Any]:
+    """A StatefulSet with one pod that starts an empty server, and pulls `images`.
+
+    It prefers the server's `node`, which then need not pull while the server is down. It has none of the user's volumes
+    and init containers: the server may hold the former, and the latter may need its data.
+    """
+    program = engine_of(spec.engine.product.value).server
+    fields = {
+        "command": ["sh", "-c", _TRY_IMAGE, "sh", trial_script(program, ()).replace("$", "$$"), program],
+        "terminationMessagePath": "/dev/termination-log",
+        "resources": resources,
+        "volumeMounts": [{"name": "tmp", "mountPath": "/tmp"}],  # noqa: S108 - the pod's own
+    }
+    manifest = _single_set(spec, name, template, fields)
+    pod = manifest["spec"]["template"]["spec"]
+    pod |= {"initContainers": [], "volumes": [{"name": "tmp", "emptyDir": {}}]}
+    server, policies = pod["containers"][0], pull_policies(template)
+    for number, image in enumerate(images):
+        if image != server["image"]:  # only the pull counts, so the image need not have that command
+            own = {"name": f"pull-{number}", "image": image, "imagePullPolicy": policies[image], "command": ["true"]}
+            pod["containers"].append(server | own)
+    on_node = {"matchFields": [{"key": "metadata.name", "operator": "In", "values": [node]}]}
+    affinity = pod.setdefault("affinity", {}).setdefault("nodeAffinity", {})
+    affinity["preferredDuringSchedulingIgnoredDuringExecution"] = [{"weight": 100, "preference": on_node}]
+    return manifest
 
 
 def waiting_set(spec: ClusterSpec, name: str, template: Mapping[str, Any], architecture: str) -> dict[str, Any]:

@@ -79,6 +79,7 @@ from shardwright.platforms.kubernetes.control.rollout.refused_changes import (
 )
 from shardwright.platforms.kubernetes.control.rollout.stopped_sets import refuse_stopped
 from shardwright.platforms.kubernetes.control.rollout.supervisor import PodSupervisor
+from shardwright.platforms.kubernetes.control.rollout.try_images import try_images
 from shardwright.platforms.kubernetes.control.rollout.try_modules import end_trial, try_modules
 from shardwright.platforms.kubernetes.control.storage.disk_pods import end_disk_pods
 from shardwright.platforms.kubernetes.control.storage.eviction_note import (
@@ -169,6 +170,11 @@ class Rollout:
     surplus: Sequence[str]
     adopting: Sequence[str]
     lost: Sequence[LostMember]
+
+    def restores_object(self, new: Collection[str]) -> bool:
+        """Whether it creates an object that is not for these `new` pods. Somebody may have deleted it."""
+        growing_sets = tuple(name.rpartition("-")[0] for name in self.names if name in new)
+        return any(not one.fields and not one.manifest.name.startswith(growing_sets) for one in self.changes)
 
 
 @dataclass
@@ -673,7 +679,8 @@ class KubernetesPlatform:
             end_disk_pods(self.api, self.clock, self.spec.name)
         self._written += fence(self.api, rollout.lost)
         self._written += prepare_nodes()
-        self._untried = try_modules(self.api, self.clock, self.spec, rollout.changes, self.progress)
+        self._untried = try_images(self.api, self.clock, self.spec, rollout.manifests, rollout.pods, self.progress)
+        self._untried += try_modules(self.api, self.clock, self.spec, rollout.changes, self.progress)
         rollout = self._hold_back_settings(rollout)
         self._unwritten = rollout.changes
         try:
@@ -783,17 +790,20 @@ class KubernetesPlatform:
         try:
             self.wait.until_running(awaited, checked=checked, meanwhile=self.while_waiting)
         except ApplyError as error:
-            # A pod in a crash loop may have run at the first look.
-            self.skip_again()
-            if self.not_skipped:
-                raise error.amended(hint=f"{error.hint}. {min(self.not_skipped.values())}") from None
-            if {*self._living(names)} >= {*awaited}:
-                raise
+            self.skip_or_raise(error, awaited)
             if not has_tried:
                 self._try_skipped(names)
             self.wait.until_running(self._living(names), checked=checked, meanwhile=self.while_waiting)
         if skipped := self.skipped():
             mark_skipped(self.api, [pod for pod in read_pods(self.api, self.spec.name).values() if pod.name in skipped])
+
+    def skip_or_raise(self, error: ApplyError, awaited: Sequence[str]) -> None:
+        """Raise the error of a wait, unless pods are skipped now. One in a crash loop may have run at the first look."""
+        self.skip_again()
+        if self.not_skipped:
+            raise error.amended(hint=f"{error.hint}. {min(self.not_skipped.values())}") from None
+        if {*self.skipped()}.isdisjoint(awaited):
+            raise error
 
     def _try_skipped(self, names: Sequence[str]) -> bool:
         """Give each new pod a try: the consent must not keep a deploy from a repair. Returns whether there was one."""

@@ -164,7 +164,7 @@ class PodWait:
             wait.tell(f"{first}: {reason or 'starting'} {words[:120]}".strip(), len(names) - len(missing), len(names))
             meanwhile()
             wait.pause = min(max(0.1, waited / 40), 2.0)
-        raise _not_running(reasons, len(names), waited, self._api.namespace, verb)
+        raise not_running(reasons, len(names), waited, self._api.namespace, verb)
 
     def until_observed(self) -> None:
         """Wait until Kubernetes has processed the newest templates. Only then is it known which pods are outdated.
@@ -260,13 +260,15 @@ def _runs(pod: PodState | None, old: str) -> bool:
     return all(one.reason and not old for one in pod.stopped)
 
 
-def _not_running(
+def not_running(
     reasons: Mapping[str, tuple[str, str]], wanted: int, waited: float, namespace: str, verb: str
 ) -> ApplyError:
+    """The error for these of `wanted` pods, each with its reason and message. A preview has not `waited`."""
     lines = [f"- {name}: {reason or 'starting'}: {words or 'no details'}" for name, (reason, words) in reasons.items()]
     text = "\n".join(lines)
     known = ((pod, why) for kind in (HOPELESS, SLOW) for pod, (why, _) in reasons.items() if why in kind)
     pod, reason = next(known, (next(iter(reasons)), ""))  # a slow pod may be well; a hopeless one has ended the wait
     hint = remedy(reason, reasons[pod][1], namespace, pod)
-    message = f"{len(reasons)} of {wanted} pods do not run after {waited:.0f} s:\n{text}"
+    after = f" after {waited:.0f} s" if waited else ""
+    message = f"{len(reasons)} of {wanted} pods do not run{after}:\n{text}"
     return ApplyError("pods-not-running", message, hint=f"{hint}; then {verb} again: it continues from here")

@@ -36,18 +36,24 @@ def rejected_by_image(api: Api, spec: ClusterSpec, before: str, pods: Collection
     if not any(any(rejected_lines(spec, candidate.version, image)) for candidate in candidates):
         return []  # the version does not matter, so no pod is asked for it
     version = version_of_image(image)
-    if version is None and running:
-        version = _version_in(api, running[0], engine.server)
-    if version is None:
-        return []
+    if version is None and running and (found := engine_in(api, running[0], engine.server)):
+        version = found[1]
+    return [] if version is None else rejected_by_version(spec, version)
+
+
+def rejected_by_version(spec: ClusterSpec, version: Version) -> list[PlanError]:
+    """The errors for the image of `spec`, which has this version."""
+    assert spec.kubernetes is not None
+    image, engine = spec.kubernetes.image, engine_of(spec.engine.product.value)
     errors = [*rejected_lines(spec, version, f"{image} ({engine.product} {version.major}.{version.minor})")]
     hint = "remove it, or write an image that has it into kubernetes.image"
     return [PlanError(error.code, error.message, hint=hint) for error in errors]
 
 
-def _version_in(api: Api, pod: str, server: str) -> Version | None:
+def engine_in(api: Api, pod: str, server: str) -> tuple[str, Version] | None:
+    """Product and version of the program `server` in a pod; None if the pod can't be asked."""
     try:
         output = PodStreams(api).script(pod, f"{server} --version", CONNECT_SECONDS, ANSWER_SECONDS)
-        return identify_binary("\n".join(output))[1]
+        return identify_binary("\n".join(output))
     except (OSError, ShardwrightError):
         return None

@@ -51,6 +51,25 @@ def refuse_low_limits(
             raise PlanError("pod-memory-low", text, hint=_remedy(spec, pod.memory))
 
 
+def gets_lower_limit(spec: ClusterSpec, pod: PodState) -> bool:
+    """Whether a running server must load its data under a lower limit, and no `maxmemory` says that it fits."""
+    limit = pods_of(spec).memory
+    is_lower = limit > 0 and (not pod.memory or limit < pod.memory)
+    return is_lower and pod.answers and _saves(spec) and not _maxmemory(spec)
+
+
+def refuse_outgrown(spec: ClusterSpec, pod: str, used: int) -> None:
+    """Refuse a limit under which a server could not start again. `used` is its memory in bytes.
+
+    Raises:
+        PlanError: ``pod-memory-low``.
+    """
+    limit = pods_of(spec).memory
+    if used > limit:
+        text = f"{pod} uses {used:,} bytes, and could not load its data under the new limit of {limit:,}"
+        raise PlanError("pod-memory-low", text, hint="raise kubernetes.resources.limits.memory, or delete keys first")
+
+
 def memory_findings(spec: ClusterSpec, pods: Collection[PodState]) -> Iterator[Finding]:
     """Limits that the data may outgrow, and containers that the kernel has killed for lack of memory."""
     for limit in sorted({pod.memory for pod in pods} - {0, pods_of(spec).memory}):  # `load` has judged the spec's own

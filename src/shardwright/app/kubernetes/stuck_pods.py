@@ -1,0 +1,110 @@
+"""`StuckPods`: keeps a deploy from changing the living members while a pod is down that it does not repair.
+
+Such a pod may only be slow, or its cause may be gone. So the deploy waits for it as usual, but before its first write.
+"""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+
+from shardwright.app.session import Session
+from shardwright.errors import ApplyError
+from shardwright.platforms.kubernetes.control.failures.lost_nodes import lost_nodes
+from shardwright.platforms.kubernetes.control.failures.pod_repairs import may_repair
+from shardwright.platforms.kubernetes.control.nodes.label_nodes import node_labels
+from shardwright.platforms.kubernetes.control.nodes.make_directories import missing_directories
+from shardwright.platforms.kubernetes.control.platform import KubernetesPlatform, Rollout
+from shardwright.platforms.kubernetes.control.pods import readiness
+from shardwright.platforms.kubernetes.control.pods.watch_pods import not_running
+from shardwright.platforms.kubernetes.control.storage.disk_pods import end_disk_pods
+from shardwright.platforms.kubernetes.manifests import pods_of
+from shardwright.spec.checks.kubernetes import node_label
+
+_SILENT = ("NotReady", "its server does not answer")
+_OF_NODES = ("ErrImageNeverPull", "FailedScheduling", "FailedMount", "CrashLoopBackOff")
+"""What a node causes that lacks the bundled image, its label, or a directory."""
+
+
+@dataclass(frozen=True, slots=True)
+class StuckPods:
+    """`rollout` is the last inspection."""
+
+    session: Session
+    platform: KubernetesPlatform
+    rollout: Rollout
+
+    def refuse(self) -> None:
+        """See `Healing.refuse_unrepaired`. The replacement of lost members has a preview of its own."""
+        lost = {member.name for member in self.rollout.lost}
+        # A preview mounts no volume, so it can't tell whether the run would repair the files of a server that crashes.
+        undecided = ("", "Terminating", "CrashLoopBackOff")
+        failed = {name: why for name, why in self._find().items() if why[0] not in undecided}
+        if failed.keys() - lost:
+            raise self._error(failed, 0)
+
+    def wait(self) -> bool:
+        """See `Healing.await_unrepaired`."""
+        platform, stuck = self.platform, self._find()
+        if not stuck:
+            return False
+        api, clock, cluster = platform.api, platform.clock, platform.spec.name
+        end_disk_pods(api, clock, cluster)  # they may hold the volumes
+        living = [name for name in self.rollout.names if name not in platform.skipped()]
+        awaited = [name for name in living if name in stuck or self._is_ready(name)]
+        try:
+            platform.wait.until_running(awaited, checked=True, meanwhile=platform.while_waiting)
+            if silent := [name for name, why in stuck.items() if why == _SILENT]:
+                readiness.Readiness(api, clock, cluster, platform.progress).wait(silent, readiness.LIMIT, prompt=False)
+                if silent := sorted(self._down().intersection(silent)):
+                    raise self._error(dict.fromkeys(silent, _SILENT), readiness.LIMIT)
+        except ApplyError as error:
+            platform.skip_or_raise(error, awaited)
+        return True
+
+    def _find(self) -> dict[str, tuple[str, str]]:
+        """Reason and message for each such pod. Empty if the deploy writes nothing, or no member serves clients."""
+        platform, rollout = self.platform, self.rollout
+        if not rollout.changes or not any(map(self._is_ready, rollout.names)):
+            return {}
+        new = self.session.site.new_processes()
+        fenced = [member.name for member in rollout.lost if member.fenced and member.pod is not None]
+        others = {*new, *fenced, *rollout.adopting, *platform.skipped()}
+        unready = [name for name in rollout.names if name not in others and not self._is_ready(name)]
+        if not unready or rollout.restores_object(new):
+            return {}
+
+        reasons = platform.wait.why_not_running(unready, rollout.pods)
+        down, stuck = self._down(), {}
+        for name in unready:
+            if name not in reasons and name not in down and rollout.pods[name].answers:
+                continue  # it copies its primary, or has to join
+            why = reasons.get(name, _SILENT if name in down else ("", ""))
+            if name not in rollout.pods and not why[0]:
+                continue  # somebody may have scaled its StatefulSet down
+            if not any(may_repair(change, name, *why) for change in rollout.changes):
+                stuck[name] = why
+        if any(reason in _OF_NODES for reason, _ in stuck.values()) and self._prepares_nodes():
+            return {}
+        return stuck
+
+    def _prepares_nodes(self) -> bool:
+        platform = self.platform
+        if nodes := pods_of(platform.spec).nodes:
+            labels, lost = node_labels(platform.api), lost_nodes(platform.api)
+            working = [node.name for node in nodes if node.name not in lost]
+            if any(
+                node_label(platform.api.namespace, platform.spec.name) not in labels.get(name, ()) for name in working
+            ):
+                return True
+        return any(node.changes for node in platform.unready()) or bool(
+            missing_directories(platform.api, platform.spec)
+        )
+
+    def _is_ready(self, name: str) -> bool:
+        return readiness.is_ready(self.rollout.pods.get(name))
+
+    def _down(self) -> set[str]:
+        return {seat.name for seat in self.session.site.down_members()}
+
+    def _error(self, reasons: dict[str, tuple[str, str]], waited: float) -> ApplyError:
+        return not_running(reasons, len(self.rollout.names), waited, self.platform.api.namespace, "deploy")

@@ -1,0 +1,159 @@
+"""`try_images`: runs new images in a pod of its own, before a server without a replica gets them.
+
+Elsewhere, the first replica that restarts is the trial. A namespace without room for that pod gets a warning, because a
+refusal would block each of its upgrades.
+"""
+
+from __future__ import annotations
+
+import json
+from collections import Counter
+from collections.abc import Mapping, Sequence
+from typing import Any
+from uuid import uuid4
+
+from shardwright.engines import blocked, engine_of, identify_binary
+from shardwright.errors import ApplyError, PlanError
+from shardwright.model.progress import Progress, reporting
+from shardwright.model.report import Finding, Severity
+from shardwright.platforms.kubernetes.control.client.api import Api, Object, Status
+from shardwright.platforms.kubernetes.control.rollout.image_settings import engine_in, rejected_by_version
+from shardwright.platforms.kubernetes.control.rollout.outdated_pods import read_templates
+from shardwright.platforms.kubernetes.control.rollout.try_modules import LIMIT, START_LIMIT
+from shardwright.platforms.kubernetes.manifests import Manifest, pods_of
+from shardwright.platforms.kubernetes.pod_names import set_name
+from shardwright.platforms.kubernetes.pods import HOPELESS, PodState, last_warnings, pod_state, remedy, server_container
+from shardwright.platforms.kubernetes.template_changes import new_images
+from shardwright.platforms.kubernetes.trial_pod import STARTED, TRIAL, image_set, trial_result
+from shardwright.ports import Clock
+from shardwright.spec.model import ClusterSpec
+from shardwright.spec.text.yaml_lines import read_yaml
+from shardwright.waiting import Wait
+
+PHASE = "try the image"
+PULL_PATIENCE = 45.0
+"""Seconds after which a pull that fails ends the trial. The kubelet has tried it three times by then."""
+_SMALL = {"requests": {"cpu": "10m", "memory": "32Mi"}, "limits": {"cpu": "200m", "memory": "64Mi"}}
+_CORRECT = "correct the image in cluster.yml"
+
+
+class _NoRoom(Exception):
+    """The trial's pod was not created, or has found no node."""
+
+
+def try_images(
+    api: Api,
+    clock: Clock,
+    spec: ClusterSpec,
+    manifests: Sequence[Manifest],
+    pods: Mapping[str, PodState],
+    progress: Progress,
+) -> tuple[Finding, ...]:
+    """Try the images that the only server of a shard is to get. Returns a warning if there is no room for that.
+
+    Raises:
+        ApplyError: ``image-unusable``.
+        PlanError: its version can't take the data or the settings.
+    """
+    # A server that is down has nothing to lose, and the image may repair it.
+    serving = Counter(pod.shard for pod in pods.values() if pod.answers)
+    if 1 not in serving.values():
+        return ()
+    _end_trials(api, spec)
+    sets = {one.name: one.text for one in manifests if one.kind == "StatefulSet"}
+    templates = read_templates(api, spec.name)
+    for pod in pods.values():
+        name = set_name(spec.name, pod.shard)
+        if name not in sets or not pod.answers or serving[pod.shard] != 1:
+            continue
+        stateful_set: Any = read_yaml(sets[name], spec=False).data
+        template = stateful_set["spec"]["template"]
+        # Not the pod itself: webhooks may have rewritten its images.
+        old = templates.get(pod.revision) or (api.get("StatefulSet", name) or stateful_set)["spec"]["template"]
+        if images := new_images(old, template):
+            with reporting(progress, PHASE) as phase:
+                try:
+                    _judge(api, spec, pod, _run_trial(api, clock, spec, template, images, pod.node))
+                except _NoRoom as obstacle:
+                    phase.result = "skipped, because the trial pod did not run"
+                    message = f"the new image was not tried before {pod.name} got it: {obstacle}"
+                    hint = "leave room for one more small pod"
+                    return (Finding("image-untried", Severity.WARNING, spec.name, message, hint),)
+            break  # all shards have the same images
+    return ()
+
+
+def _run_trial(api: Api, clock: Clock, spec: ClusterSpec, template: Object, images: Sequence[str], node: str) -> str:
+    obstacles = []
+    # A LimitRange or a quota may ask for more than a small pod has.
+    for resources in (_SMALL, server_container(template).get("resources") or {}):
+        name = _prefix(spec) + uuid4().hex[:6]
+        manifest = image_set(spec, name, template, images, node, resources)
+        try:
+            api.send("POST", api.path("StatefulSet"), json.dumps(manifest))
+            return _await_result(api, clock, spec, name)
+        except (Status, _NoRoom) as obstacle:
+            obstacles.append(str(obstacle))
+        finally:
+            _end_trials(api, spec)
+    if any(image in obstacles[0] for image in images):  # a policy would turn down the server's pod, too
+        raise _unusable(obstacles[0], _CORRECT)
+    raise _NoRoom(obstacles[0])
+
+
+def _await_result(api: Api, clock: Clock, spec: ClusterSpec, name: str) -> str:
+    wait = Wait(clock, 2 * START_LIMIT, pause=0.3, longest_pause=1.0)
+    pod = None
+    for _ in wait:
+        found = api.objects("Pod", f"{TRIAL}={spec.name}", fieldSelector=f"metadata.name={name}-0")
+        if not found:
+            events = api.objects("Event", fieldSelector=f"involvedObject.name={name},reason=FailedCreate")
+            if events:
+                raise _NoRoom(last_warnings(events)[name][1])
+            continue
+        pod = pod_state(found[0])
+        if pod.node:
+            wait.limit = LIMIT
+        containers = found[0]["status"].get("containerStatuses") or ()
+        for container in containers:
+            waiting = container["state"].get("waiting") or {}
+            reason, words = waiting.get("reason", ""), waiting.get("message", "")
+            if "Image" in reason and (reason in HOPELESS or wait.waited > PULL_PATIENCE):
+                hint = f"{_CORRECT}; or {remedy(reason, words, api.namespace, pod.name)}"
+                raise _unusable(f"{reason}: {words}, on node {pod.node}", hint)
+        if (result := trial_result(found[0])) and all(container.get("imageID") for container in containers):
+            return result
+    if pod is None or not pod.node:
+        raise _NoRoom(pod.words if pod is not None else "Kubernetes has not created its pod")
+    text = f"its pod has not run after {wait.waited:.0f} s on node {pod.node}: {pod.words or 'it still starts'}"
+    raise _unusable(text, f"see  kubectl events -n {api.namespace}; then deploy again")
+
+
+def _judge(api: Api, spec: ClusterSpec, pod: PodState, result: str) -> None:
+    """A tag such as `latest`, or a digest, tells the version only now."""
+    image = pods_of(spec).image
+    if not result.startswith(STARTED):
+        raise _unusable(f"{image} starts no server: {result}", _CORRECT)
+    new, old = identify_binary(result), engine_in(api, pod.name, engine_of(spec.engine.product.value).server)
+    if new == old:
+        return
+    # With replicas, this may be the way back from an upgrade that is not finished: see `refuse_image_change`.
+    if old is not None and not spec.replicas and (reason := blocked(*old, *new, field="kubernetes.image")):
+        raise PlanError(reason.code, f"{pod.name} can't get the image {image}: {reason.reason}", hint=reason.way)
+    if errors := rejected_by_version(spec, new[1]):
+        raise errors[0]
+
+
+def _unusable(why: str, hint: str) -> ApplyError:
+    return ApplyError("image-unusable", f"a new image has failed its trial, so no server was stopped: {why}", hint=hint)
+
+
+def _prefix(spec: ClusterSpec) -> str:
+    return f"{spec.name[:38]}-trial-"
+
+
+def _end_trials(api: Api, spec: ClusterSpec) -> None:
+    """Also those that a killed run has left."""
+    for found in api.objects("StatefulSet", f"{TRIAL}={spec.name}"):
+        if found["metadata"]["name"].startswith(_prefix(spec)):
+            api.delete("StatefulSet", found["metadata"]["name"])
