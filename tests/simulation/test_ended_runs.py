@@ -35,8 +35,8 @@ def unexcused(case: Case) -> dict[str, str]:
     flaws = trial.play()
     if case.way is Way.INTERRUPT or case.crash not in (Crash.LASTING, Crash.REBOOT):
         return flaws
-    # The fake has no guard that turns them on again. So this is the window of `apply`.
-    if trial.has_elections_off and trial.edit.bare:
+    # After a deploy, the guard turns them on again. The fake has none.
+    if trial.has_elections_off and case.edit.startswith("first deploy"):
         flaws.pop("clients are not served while a primary is down", None)
     if trial.open_slots:
         for moment in ("while a primary is down", "after the crash"):
@@ -82,6 +82,11 @@ def test_a_killed_move_leaves_fewer_slots_open_if_they_hold_more_keys(monkeypatc
     trial = Trial(Case(BY_KEY, marks[1], Way.KILL, Crash.NONE))
     trial.run_first()
     assert len(trial.open_slots) == slots
+
+
+def test_a_cluster_that_apply_forms_can_always_elect() -> None:
+    edit = "formed by apply"
+    assert Trial(Case(edit, last_effect(edit, "CLUSTER MEET"), Way.KILL, Crash.LASTING)).play() == {}
 
 
 def test_a_reverted_change_of_password_is_proved() -> None:

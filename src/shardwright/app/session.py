@@ -23,6 +23,7 @@ from shardwright.app.request import Request
 from shardwright.app.site import Site
 from shardwright.app.verbs import Verb, verb_of
 from shardwright.errors import ShardwrightError
+from shardwright.model.hazard_kind import HazardKind
 from shardwright.model.login import Login
 from shardwright.model.option_words import Wording
 from shardwright.model.progress import Progress, no_progress
@@ -254,7 +255,16 @@ class Session:
                 deep=self.request.deep,
                 keys=self.keys,
                 large_keys=self.large_keys,
+                guarded=self._is_guarded,
             )
+
+    @property
+    def _is_guarded(self) -> bool:
+        # A plan in a file must have the same steps for `deploy` as for `apply`.
+        if self.request.plan is not None or self.request.out is not None:
+            return False
+        sees_all_hosts = self.installed is not None and not self.platform.left_out
+        return sees_all_hosts and HazardKind.TAKE_OVER not in self.request.allow
 
     def _renewal(self, transport: Transport) -> CertificateRenewal | None:
         """Return what renews the servers' certificates; None if they have none."""

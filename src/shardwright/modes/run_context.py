@@ -54,6 +54,7 @@ class RunContext:
         keys: remembers the keys that the run has seen. The proof fails if they are gone.
         large_keys: what the search before a move has found on each source. A run plans several times, but searches once.
         after_phase: see `PhaseFrame`.
+        guarded: whether guards are known to have started all servers. They undo some settings that a killed run leaves.
     """
 
     transport: Transport
@@ -78,6 +79,7 @@ class RunContext:
     keys: KeyWatch = field(default_factory=KeyWatch)
     large_keys: dict[Seat, list[LargeKey]] = field(default_factory=dict, repr=False)
     after_phase: Callable[[Phase], object] | None = None
+    guarded: bool = True
 
     @property
     def restarts(self) -> bool:

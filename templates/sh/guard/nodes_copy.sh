@@ -5,14 +5,18 @@
 # The copy of the last deploy may be from before a failover. So a process beside the server syncs the file within a second of
 # each change, and keeps a copy. Its first line is the token of this start: see `synced_nodes`.
 watch_nodes() { # DATA TOKEN
-    [ "$(stat -f -c %T "$1")" != tmpfs ] || return 0 # nothing there survives a power cut
+    file_system=$(stat -f -c %T "$1")
+    needs_tending || return 0
     copy_nodes "$1" "$2"
     (cd / && exec </dev/null >/dev/null 2>&1 && { tend_nodes "$1" "$2" & })
 }
 
+# Nothing on tmpfs survives a power cut. There, only `end_forming` needs the process, until a deploy has proved the cluster.
+needs_tending() { [ "$file_system" != tmpfs ] || { [ "${hold_kind-}" = stranger ] && [ ! -e "$copy" ]; }; }
+
 tend_nodes() { # DATA TOKEN
     copied_version='' rounds=0 changed_in=0
-    while nap 1 && [ -e "/proc/$$/cwd" ]; do
+    while nap 1 && [ -e "/proc/$$/cwd" ] && needs_tending; do
         version=$(stat -c '%i %s %y' "$1/nodes.conf")
         [ "$version" = "$copied_version" ] || ! copy_nodes "$1" "$2" || copied_version=$version changed_in=$rounds
         if [ "${hold_kind-}" = stranger ] && end_forming $((rounds - changed_in)); then hold_kind=free; fi
@@ -21,6 +25,7 @@ tend_nodes() { # DATA TOKEN
 }
 
 copy_nodes() ( # DATA TOKEN: a copy that can't be kept current is removed
+    [ "$file_system" != tmpfs ] || exit 0
     if [ -s "$1/nodes.conf" ] && list=$(cat "$1/nodes.conf") && is_node_list "$list"; then
         write_file "$1/.shardwright-nodes" "$2$newline$list" && sync -d "$1/nodes.conf" && exit 0
     fi

@@ -388,24 +388,23 @@ def deploy_until_phase(edited, fields, name, **options):
     edited.fields = fields
 
 
-@pytest.fixture
-def on_disk():
-    """On tmpfs, no process of the guard stays beside a server."""
-    with block(20) as ports, tempfile.TemporaryDirectory(dir="/var/tmp") as directory:
+@pytest.fixture(params=["/var/tmp", "/dev/shm"], ids=["disk", "tmpfs"])
+def stored(request):
+    with block(20) as ports, tempfile.TemporaryDirectory(dir=request.param) as directory:
         deployment = Edited(Path(directory), ports[0])
         yield deployment
         deployment.end()
 
 
 @pytest.mark.long
-def test_a_first_deploy_ends_with_elections_off_and_a_dead_primary_is_replaced(on_disk):
-    deploy_until_phase(on_disk, HERE, "join", after=True)
-    primary, replica = linked_pair(on_disk)
+def test_a_first_deploy_ends_with_elections_off_and_a_dead_primary_is_replaced(stored):
+    deploy_until_phase(stored, HERE, "join", after=True)
+    primary, replica = linked_pair(stored)
     crash(primary)
     wait_for(lambda: replication(replica)["role"] == "master", "the replica is elected", 120)
     with client(replica) as server:
         assert server.config_get("cluster-node-timeout") == {"cluster-node-timeout": "15000"}
-    on_disk.deploy(HERE)
+    stored.deploy(HERE)
 
 
 @pytest.mark.long

@@ -130,6 +130,7 @@ _ONLY_NEW = {"security": {"password": {"env": "NEW"}}}
 EDITS = {
     "first deploy, Valkey": Edit(bare=True, reverts=False),
     "first deploy, Redis": Edit({"engine": REDIS_7}, bare=True, reverts=False),
+    "formed by apply": Edit(request=Request(Command.APPLY), bare=True, reverts=False),
     "live setting": Edit(change={"settings": {"repl-timeout": 90}}),
     "rejected setting": Edit(change={"settings": {"locale-collate": "missing"}}, finishes=False),
     "setting for the start": Edit({"engine": REDIS_7}, {"settings": {"tcp-backlog": 1024}}),

@@ -22,6 +22,7 @@ from tests.kit.fake_runs.effects import Effect, Effects, Way
 from tests.kit.fake_runs.hosts import FakeHosts, passwords_in, settings_in
 from tests.kit.fake_runs.site import RESTART_SECONDS, FakeSession
 
+from shardwright.app.deploy.stages import Deploy
 from shardwright.app.request import Request
 from shardwright.errors import ShardwrightError
 from shardwright.model.run import Command
@@ -107,6 +108,8 @@ class Trial:
             assert self.clients.errors == {}
             self.clock.sleep(0.1)
             self.edit.incident(self.hosts)
+        elif self.edit.request.command is Command.APPLY:
+            Deploy(FakeSession(self.hosts, environment_of(self.edit.before), DEPLOY, Effects())).install()
         self._copies = self._fewest_replicas()
         self.clock.every(1.0, self.clients.work)
 

@@ -37,7 +37,7 @@ _OF_INCIDENTS = (HazardKind.LOSES_SHARD, HazardKind.DISCARDS_WRITES)
 def plan(session: Session, *, restarts: bool = True) -> PlanPreview:
     """Return the plan for the servers, its cost, and what it was made from.
 
-    Without `restarts`, the hosts are not asked which servers need one.
+    Without `restarts`, it is a plan for `apply`: the hosts are not asked which servers need one.
 
     Raises:
         ObservationError: a server gave no view.
@@ -45,7 +45,7 @@ def plan(session: Session, *, restarts: bool = True) -> PlanPreview:
     """
     session.find_servers()
     with session.context() as context:
-        servers = session.mode.preview_plan(context if restarts else replace(context, supervisor=None))
+        servers = session.mode.preview_plan(context if restarts else replace(context, supervisor=None, guarded=False))
     loses_shard = any(hazard.code == HazardKind.LOSES_SHARD for hazard in servers.made.hazards)
     if loses_shard and (refusal := session.platform.unreached_data()):
         raise refusal

@@ -84,7 +84,8 @@ class ClusterMode:
 
     def _reached(self, context: RunContext) -> Topology:
         """The topology, with a note of the hosts whose files this run does not write, and of the members that it skips."""
-        return replace(self.topology.leaving_out(context.left_out), down=context.down)
+        topology = self.topology.leaving_out(context.left_out)
+        return replace(topology, down=context.down, forms_quickly=topology.forms_quickly and context.guarded)
 
     def obstacle_without(self, context: RunContext) -> Obstacle | None:
         """See `Mode.obstacle_without`."""

@@ -51,7 +51,7 @@ class Topology:
         left_out: seats whose configuration files this run does not write. They keep their settings.
         down: seats that this run goes on without. Nobody asks them, and a fitted topology has them nowhere else.
         forms_quickly: whether elections may be off while a new cluster forms. If the run ends then, the guard turns them
-            on, so the login of replicas needs that right.
+            on. So each server needs a guard, and the login of replicas needs that right.
         modules: the modules of every server.
         defaults: see `file_defaults`.
         by_host: see `Servers`.
