@@ -51,3 +51,34 @@ def test_a_new_password_may_be_killed_after_each_change_of_a_user_or_file(tmp_pa
     assert [str(verdict) for verdict in (*ended, whole) if verdict.problems] == []
     assert any("ACL SETUSER" in verdict.last_effect for verdict in ended)
     assert any("batch" in verdict.last_effect for verdict in ended)
+
+
+@pytest.mark.parametrize(
+    ("mode", "change", "front_end", "effects"),
+    [
+        ("standalone", "roll", "ansible-parts", 3),
+        ("sentinel", "new-password", "ansible-parts", 12),
+        ("cluster", "setting", "ansible", 6),
+        ("cluster", "lost-shards", "", 20),
+    ],
+)
+def test_a_sample_of_plays_and_restores(tmp_path, mode, change, front_end, effects):
+    with Loopback(tmp_path / "project", mode) as site:
+        verdict = Search(site, 1, [CHANGES[change]], by=front_end).among_first(effects)
+    print(verdict)
+    assert verdict.problems == []
+    assert verdict.last_effect
+
+
+@pytest.mark.parametrize(
+    ("mode", "change"),
+    [*(("standalone", name) for name in ("roll", "stop")), ("sentinel", "setting")],
+)
+def test_every_effect_of_the_modes_without_a_fake(tmp_path, mode, change):
+    ends = 0
+    with Loopback(tmp_path / "project", mode, node_timeout=1 if mode == "standalone" else 5) as site:
+        for verdict in Search(site, 1, [CHANGES[change]]).every_effect():
+            print(verdict, flush=True)
+            assert verdict.problems == []
+            ends += bool(verdict.last_effect)
+    assert ends > 1

@@ -5,9 +5,9 @@ import subprocess
 import sys
 
 import pytest
-from tests.faults.ends.changes import CHANGES, EDITS, MODES
+from tests.faults.ends.changes import CHANGES, EDITS, FRONT_ENDS, MODES
 
-NOT_PLAYED = {"cli", "reconcile", "storage remount", "backup delete"}
+NOT_PLAYED = {"cli", "backup delete"}
 """README.md gives the reasons."""
 KINDS = {"setting", "roll", "harmful", "password", "users", "tls", "persistence", "size", "version"}
 
@@ -18,7 +18,7 @@ def test_each_changing_command_is_played_or_excused():
     names = re.findall(r"^  (\w+(?: \w+)?) +(?:changes|destroys)  ", text, re.MULTILINE)
     changing = {name.removesuffix(" create") for name in names}
     played = {change.command.partition(" --")[0] for change in CHANGES.values()}
-    assert changing - played == NOT_PLAYED
+    assert changing - played - FRONT_ENDS.keys() == NOT_PLAYED
 
 
 @pytest.mark.parametrize("mode", MODES)

@@ -3,7 +3,7 @@
 import argparse
 import sys
 
-from tests.faults.ends.changes import CHANGES, MODES, PLATFORMS
+from tests.faults.ends.changes import CHANGES, EDITS, FRONT_ENDS, MODES, PLATFORMS
 from tests.faults.ends.command import open_site
 from tests.faults.ends.ending import ENDINGS
 from tests.faults.ends.hosts import Hosts
@@ -18,6 +18,7 @@ def main():
     add("--seed", type=int, default=1, help="chooses all that the options leave open")
     add("--runs", type=int, help="default: one for each family of changes")
     add("--change", choices=CHANGES, nargs="+", default=list(CHANGES), metavar="NAME", help=", ".join(CHANGES))
+    add("--by", choices=FRONT_ENDS, help="what deploys the edits")
     add("--ending", choices=ENDINGS)
     effects = parser.add_mutually_exclusive_group()
     effects.add_argument("--effect", type=int, metavar="NUMBER", help="0 lets the run finish, and lists its effects")
@@ -28,11 +29,15 @@ def main():
     add("--node-timeout", type=int, default=5, metavar="SECONDS")
     add("--release", metavar="VERSION", help="judge this release, instead of the checkout")
     options = parser.parse_args()
-    names = ("ending", "effect", "at", "crash", "then")
+    names = ("ending", "effect", "at", "crash", "then", "by")
     fixed = {name: getattr(options, name) for name in names if getattr(options, name) is not None}
+    changes = [CHANGES[name] for name in options.change]
+    if options.by:
+        options.on = FRONT_ENDS[options.by]
+        changes = [change for change in changes if change in EDITS]
     has_failed = False
     with open_site(options.on, options.mode, release=options.release, node_timeout=options.node_timeout) as site:
-        search = Search(site, options.seed, [CHANGES[name] for name in options.change], **fixed)
+        search = Search(site, options.seed, changes, **fixed)
         if not search.changes:
             parser.error(f"mode {options.mode} on {options.on} has none of these changes")
         if options.crash not in (*site.crashes, "none", None):

@@ -7,6 +7,8 @@ from dataclasses import dataclass, field, replace
 MODES = ("cluster", "sentinel", "standalone")
 PLATFORMS = ("loopback", "hosts", "pods")
 ON_HOSTS = ("loopback", "hosts")
+FRONT_ENDS = {"ansible": "loopback", "ansible-parts": "loopback", "reconcile": "pods"}
+"""What can run in place of `deploy`, and where."""
 EVICTING = {"maxmemory": "6mb", "maxmemory-policy": "allkeys-lru"}
 REJECTED = {"proc-title-template": "{nothing}"}
 """Only a server knows that this value is invalid."""
@@ -26,6 +28,7 @@ class Commit:
     """Shards of a cluster, or replicas under Sentinels, beyond the usual number."""
     spares: bool = False
     engine: str = "usual"
+    mounted: bool = False
     harmful: dict = field(default_factory=dict)
     """Settings that no server and no file may get."""
 
@@ -38,6 +41,7 @@ class Change:
         family: a seed chooses the family, and then a change that fits the last commit.
         before: what the last commit must say; if it does not, a deploy comes first.
         preparation: a function of `preparations`, which surrounds the run.
+        origin: one that replaces the deployment before the clients start.
         way_out: the run is meant to keep clients out. Then `status` must print this pattern.
         one_way: it can't be reverted, and the next run gets a new deployment.
         quiet: clients stay away, as the manual demands.
@@ -52,6 +56,7 @@ class Change:
     modes: tuple = MODES
     platforms: tuple = PLATFORMS
     preparation: str = "nothing"
+    origin: str = ""
     way_out: str = ""
     one_way: bool = False
     quiet: bool = False
@@ -97,6 +102,7 @@ BACKUP = "backup --to backups --recipients backup.key.pub"
 RESTORE = "restore --from {backup} --identity backup.key"
 IMPORT = {"platforms": ON_HOSTS, "preparation": "other_server", "quiet": True, "after_crash": "--allow overwrites-keys"}
 """After a crash, the servers can't rule out that clients have deleted the missing keys."""
+REMOUNT = {"platforms": ("hosts",), "before": {"mounted": True}, "preparation": "stale_mount", "one_way": True}
 VERBS = (
     _verb("restart"),
     _verb("apply", before={"samples": 5}, edit={"samples": 7}),
@@ -112,6 +118,24 @@ VERBS = (
     _verb("restore-keys", f"{RESTORE} --keys *ballast --start-over", preparation="deleted_keys"),
     _verb(
         "rebuild", RESTORE, platforms=ON_HOSTS, preparation="only_a_backup", way_out="restore|from.backup", quiet=True
+    ),
+    _verb(
+        "lost-shards",
+        f"{RESTORE} --into lost-shards --allow loses-shard",
+        modes=CLUSTER,
+        platforms=("loopback",),
+        preparation="lost_shard",
+        way_out="into lost-shards",
+        quiet=True,
+    ),
+    _verb("takeover", "deploy --allow take-over", platforms=("hosts",), origin="plain_services", one_way=True),
+    _verb("remount", "storage remount", modes=MODES[:2], **REMOUNT),
+    _verb(
+        "remount-alone",
+        "storage remount --allow kills-primary",
+        modes=MODES[2:],
+        way_out="shardwright (deploy|start)",
+        **REMOUNT,
     ),
     _verb("import", "import --from source/dump.rdb", **IMPORT),
     _verb(

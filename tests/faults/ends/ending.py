@@ -1,6 +1,6 @@
-"""Runs the command line or pyinfra, lists its effects in a file, and ends it at one of them.
+"""Runs the command line, pyinfra or Ansible, lists its effects in a file, and ends it at one of them.
 
-    python -m tests.faults.ends.ending ENDING NUMBER PATTERN hosts|pods shardwright|pyinfra ARGUMENTS...
+    python -m tests.faults.ends.ending ENDING NUMBER PATTERN hosts|pods shardwright|pyinfra|ansible-playbook ARGUMENTS...
 
 Only effects that match the pattern count. The first has the number 1, so 0 lets the run finish.
 """
@@ -18,9 +18,12 @@ import runpy
 import signal
 import threading
 import time
+from contextlib import closing, suppress
+from http.client import HTTPConnection
 from pathlib import Path
 
 from tests.kit.failures import effects
+from tests.kit.ports import block
 
 SIGNALS = {"kill": signal.SIGKILL, "kill-during": signal.SIGKILL, "interrupt": signal.SIGINT, "freeze": signal.SIGSTOP}
 ENDINGS = (*SIGNALS, "error", "silence")
@@ -32,7 +35,7 @@ DURING = 0.3
 class Ending:
     def __init__(self, kind, number, pattern):
         self.kind, self.number, self.pattern = kind, number, pattern
-        self.count, self.silent_peer = 0, None
+        self.group, self.silent_peer = os.getpid(), None
         self.previous = self.last = ""
         self.turn = threading.Lock()
 
@@ -63,12 +66,12 @@ class Ending:
         self.previous = name
         if is_renewal or not re.search(self.pattern, name):
             return False
-        self.count += 1
         with Path(EFFECTS).open("a") as file:
             print(name, file=file)
-        if self.count == self.number:
+        count = len(Path(EFFECTS).read_text().splitlines())  # each task of Ansible has its own process
+        if count == self.number:
             self.last = name
-        return self.count == self.number
+        return count == self.number
 
     def _send_and_signal(self, request):
         if self.kind == "kill-during":
@@ -80,11 +83,35 @@ class Ending:
 
     def _signal(self):
         self._announce()
-        os.killpg(os.getpid(), SIGNALS[self.kind])  # the group, as a terminal or a CI runner does
+        os.killpg(self.group, SIGNALS[self.kind])  # the group, as a terminal or a CI runner does
         time.sleep(0.05)  # lets the main thread take the signal
 
     def _announce(self):
         Path(LAST_EFFECT).write_text(self.last)
+
+
+def run_command_line():
+    runpy.run_module("shardwright.frontends.cli", run_name="__main__")
+
+
+def reconcile_once():
+    """Stop the reconciler after its first deploy, as the kubelet would. The exit code says whether that was proved."""
+    results = []
+
+    def stop_after_a_deploy(port):
+        while not results:
+            time.sleep(0.3)
+            with suppress(OSError), closing(HTTPConnection("127.0.0.1", port, timeout=20)) as connection:
+                connection.request("GET", "/metrics")
+                metrics = connection.getresponse().read().decode()
+                results.extend(re.findall(r'reconcile_deploys_total{result="(?!postponed)(\w+)"} [1-9]', metrics))
+        os.kill(os.getpid(), signal.SIGTERM)
+
+    with block() as ports, suppress(SystemExit):
+        sys.argv += ["--listen", f"127.0.0.1:{ports[0]}"]
+        threading.Thread(target=stop_after_a_deploy, args=(ports[0],), daemon=True).start()
+        run_command_line()
+    sys.exit(int(results != ["proved"]))
 
 
 def main():
@@ -100,8 +127,15 @@ def main():
         effects.watch_backups(handle)
     if sys.argv[0] == "pyinfra":
         runpy.run_module("pyinfra", run_name="__main__")
+    elif sys.argv[0] == "ansible-playbook":
+        # Tasks leave the group, and Ansible passes SIGINT on to them. A lost runner takes them along, too.
+        if kind != "interrupt":
+            os.setsid = lambda: None
+        runpy.run_module("ansible.cli.playbook", run_name="__main__")
+    elif sys.argv[1] == "reconcile":
+        reconcile_once()
     else:
-        runpy.run_module("shardwright.frontends.cli", run_name="__main__")
+        run_command_line()
 
 
 if __name__ == "__main__":

@@ -8,6 +8,7 @@ from tests.faults.power.project import FIRST_PORT, SENTINEL_PORT, inventory_file
 from tests.faults.power.servers import NAME
 from tests.kit.lab.added_layers import PREINSTALLED
 
+DATA = "/var/lib/shardwright"
 CONFIG = f"/etc/shardwright/{NAME}"
 
 
@@ -39,6 +40,8 @@ class Hosts(Site):
         spec = super().spec() | {"hosts": {"inventory": "inventory.py", "group": "cache"}}
         if self.replicas > 2:
             spec["spread"] = "none"
+        if self.commit.mounted:
+            spec["mounts"] = [{"source": "/srv", "target": DATA, "fstype": "none", "options": ["bind"]}]
         return spec
 
     def files(self):
@@ -50,13 +53,16 @@ class Hosts(Site):
         return super().files() | {"deploy.py": script} | inventory_files(self.lab, self.hosts, data)
 
     def words(self, verb, options):
-        if verb != "deploy":
+        if verb != "deploy" or options:
             return super().words(verb, options)
         return ["pyinfra", "-y", "inventory.py", "deploy.py", "--data", f"allow={','.join(self.consents(verb))}"]
 
     def crash_process(self, place):
         (host,) = self._hosts_of([place])
-        host.exec(["systemctl", "kill", "--signal=KILL", "--kill-whom=main", f"shardwright-{NAME}@{place[1]}"])
+        # During a takeover, the unit may be the old one.
+        host.exec(
+            ["systemctl", "kill", "--signal=KILL", "--kill-whom=main", f"*{NAME}@{place[1]}.service"], check=False
+        )
 
     def reboot(self, place):
         (host,) = self._hosts_of([place])

@@ -40,11 +40,14 @@ class Case:
     at: str = ""
     crash: str = "process"
     then: str = "same"
+    by: str = ""
+    """One of `FRONT_ENDS`, for both runs."""
 
     def __str__(self):
         pattern = f" --at '{self.at}'" if self.at else ""
         end = f"--ending {self.ending} --effect {self.effect}{pattern}"
-        return f"--change {self.change} {end} --crash {self.crash} --then {self.then}"
+        front_end = f" --by {self.by}" if self.by else ""
+        return f"--change {self.change}{front_end} {end} --crash {self.crash} --then {self.then}"
 
 
 @dataclass
@@ -94,6 +97,7 @@ class Run:
     def __init__(self, site, case, limit, watch):
         self.site, self.case, self.limit, self.watch = site, case, limit, watch
         self.change, self.members, self.verdict = CHANGES[case.change], site.members, Verdict(case)
+        self.line = case.by or self.change.command
         self.is_refused = "harmful" in self.change.edit
         name = f"{time.time():.0f}"
         self.clients = Clients(self.members, name, ()) if self.change.quiet else Clients(self.members, name)
@@ -135,9 +139,12 @@ class Run:
 
     def _set_up(self):
         site, before = self.site, self.change.before
-        # Servers with one port can't change to TLS while they run.
-        if site.commit is None or (before.get("tls") == "only" and site.commit.tls != "only"):
+        # Servers with one port can't change to TLS while they run, and a new mount would hide their data.
+        needs_new_servers = before.get("tls") == "only" or before.get("mounted")
+        if site.commit is None or self.change.origin or (needs_new_servers and not self.change.fits(site.commit)):
             site.renew(Commit(**before))
+            if self.change.origin:
+                getattr(preparations, self.change.origin)(site)
             patiently(self.members.fill, SETTLING)
         elif not self.change.fits(site.commit):
             site.commit = replace(site.commit, **before)
@@ -149,7 +156,7 @@ class Run:
 
     def _end_command(self):
         site, case, verdict = self.site, self.case, self.verdict
-        command = site.start(self.change.command, case.ending, case.effect, case.at)
+        command = site.start(self.line, case.ending, case.effect, case.at)
         began = time.time()
         note = site.directory / LAST_EFFECT
         while command.running and not note.read_text() and time.time() < began + command.limit:
@@ -277,7 +284,7 @@ class Run:
         """Whether the engine can fail over without the victims. Otherwise, their host returns at once."""
         voters = primaries if self.members.sharded else self.members.sentinels
         survivors = [voter for voter in voters if voter not in victims]
-        is_on_two_hosts = self.new.size < 0
+        is_on_two_hosts = self.new.size < 0 or self.change.name == "remount"
         return len(survivors) > len(voters) / 2 and not is_on_two_hosts and not self.change.way_out
 
     def _require_running(self, places):
@@ -285,19 +292,19 @@ class Run:
             raise Unsettled(f"{sorted(silent)} do not answer")
 
     def _run_again(self):
-        line = self.change.command
+        line = self.line
         if self.is_refused or (self.case.then == "reverted" and not self.change.one_way):
             # New servers stay as spares: a deploy refuses to drop members unasked.
             self.site.commit = replace(self.old, spares=self.new.spares)
             line = {"stop": "start", "remove": "deploy", "restart": "deploy"}.get(self.change.name, line)
         self.site.begin_run()
         options = self.change.after_crash if self.crashed_at else ""
-        return self._prove(f"{line} {options}".strip()) and (line != self.change.command or self._complete())
+        return self._prove(f"{line} {options}".strip()) and (line != self.line or self._complete())
 
     def _complete(self):
         """Some verbs leave no deployment that runs as its files say."""
         self.site.find_members()
-        line = {"stop": "start", "remove": "deploy", "apply": "deploy"}.get(self.change.name)
+        line = {"stop": "start", "remove": "deploy", "apply": "deploy", "storage": "deploy"}.get(self.line.split()[0])
         return line is None or self._prove(line)
 
     def _prove(self, line):

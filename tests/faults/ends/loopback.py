@@ -50,6 +50,25 @@ class Loopback(Site):
             spec["spread"] = "none"
         return spec | {"ssh": {"sudo": False}, "service_manager": "direct", "user": "", "paths": {"base": "./base"}}
 
+    def files(self):
+        return super().files() | {"hosts.shardwright.yml": "plugin: shardwright.deploy.spec\nspec: cache.yml\n"}
+
+    def words(self, verb, options):
+        if not verb.startswith("ansible"):
+            return super().words(verb, options)
+        tags = "host,cluster" if verb == "ansible-parts" else "all"
+        consents = f"shardwright_allow={','.join(self.consents('deploy'))}"
+        return [
+            "ansible-playbook",
+            "-i",
+            "hosts.shardwright.yml",
+            "shardwright.deploy.site",
+            "-t",
+            tags,
+            "-e",
+            consents,
+        ]
+
     def neighbours(self, place):
         return [other for other in super().neighbours(place) if other[1] in (place[1], place[1] + SENTINEL_OFFSET)]
 

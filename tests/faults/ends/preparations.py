@@ -9,12 +9,32 @@ import shutil
 import subprocess
 
 from tests.faults.ends.changes import BACKUP
+from tests.faults.ends.hosts import DATA
 from tests.faults.ends.members import BALLAST, BALLAST_BYTES
 from tests.faults.power.servers import NAME, PASSWORD, patiently
 from tests.faults.wire import Connection
 from tests.faults.writers import LIBRARY
 from tests.kit.loopback.servers import bundled_binary
 from tests.kit.ports import block
+
+PLAIN_UNIT = """\
+[Service]
+User=valkey
+WorkingDirectory=/var/lib/plain/%i
+ExecStart=/usr/bin/valkey-server /var/lib/plain/%i/plain.conf {option}
+Restart=on-failure
+RestartSec={seconds}
+[Install]
+WantedBy=multi-user.target
+"""
+STALE_STAT = f"""\
+#!/bin/sh
+case $* in '-f -c %T {DATA}'*)
+    if findmnt -no OPTIONS {DATA} | grep -q nodiratime; then echo 'stat: Stale file handle' >&2; exit 1; fi ;;
+esac
+exec /usr/bin/stat "$@"
+"""
+"""Lab hosts can't mount NFS. This calls a mount stale while it has an option that a new mount lacks."""
 
 
 def nothing(site, obstacles, resources):
@@ -59,6 +79,58 @@ def deleted_keys(site, obstacles, resources):
 def only_a_backup(site, obstacles, resources):
     earlier_backup(site, obstacles, resources)
     site.wipe()
+
+
+def lost_shard(site, obstacles, resources):
+    earlier_backup(site, obstacles, resources)
+    primary, replicas = max(site.members.shards().items())
+    site.power_off([primary, *replicas])
+    for _, port in (primary, *replicas):
+        shutil.rmtree(site.base / f"data/{NAME}/{port}")
+        for file in site.base.glob(f"config/{NAME}/{port}.*"):
+            file.unlink()
+
+
+def stale_mount(site, obstacles, resources):
+    address, _ = min(site.members.primaries())
+    (host,) = (host for host in site.hosts if host.address == address)
+    host.exec("cat >/usr/local/bin/stat && chmod 755 /usr/local/bin/stat", stdin=STALE_STAT)
+    host.exec(f"mount -o remount,bind,nodiratime {DATA}")
+
+
+def plain_services(site):
+    """Servers in the same places that shardwright has not installed. Without a guard, they must restart after a failover."""
+    site.wipe()
+    site.find_members()
+    members, hosts = site.members, {host.address: host for host in site.hosts}
+    for place in (*members.places, *members.sentinels):
+        host, home = hosts[place[0]], f"/var/lib/plain/{place[1]}"
+        name, option = ("sentinel", "--sentinel") if place in members.sentinels else ("server", "")
+        unit = PLAIN_UNIT.format(option=option, seconds=4 * site.node_timeout if site.replicas else 1)
+        host.exec(f"cat >/etc/systemd/system/{name}-{NAME}@.service", stdin=unit)
+        lines = "\n".join([f"dir {home}", *_plain_settings(site, place), ""])
+        host.exec(f"mkdir -p {home} && cat >{home}/plain.conf && chown -R valkey: {home}", stdin=lines)
+        host.exec(f"systemctl enable --now {name}-{NAME}@{place[1]}")
+        patiently(lambda place=place: Connection(place, PASSWORD), 60).close()
+    if members.sharded:
+        nodes = " ".join(f"{address}:{port}" for address, port in members.places)
+        site.hosts[0].exec(f"valkey-cli -a {PASSWORD} --cluster create {nodes} --cluster-replicas 1 --cluster-yes")
+
+
+def _plain_settings(site, place):
+    first, timeout = site.members.places[0], 1000 * site.node_timeout
+    yield from (f"bind {place[0]}", f"port {place[1]}", f"requirepass {PASSWORD}")
+    if place in site.members.sentinels:
+        yield f"sentinel monitor {NAME} {first[0]} {first[1]} 2"
+        yield f"sentinel auth-pass {NAME} {PASSWORD}"
+        yield f"sentinel down-after-milliseconds {NAME} {timeout}"
+        yield f"sentinel failover-timeout {NAME} {2 * timeout}"
+        return
+    yield from (f"masterauth {PASSWORD}", "appendonly yes", "maxmemory 256mb", "repl-diskless-sync-delay 0")
+    if site.members.sharded:
+        yield from ("cluster-enabled yes", f"cluster-node-timeout {timeout}")
+    elif place != first:
+        yield f"replicaof {first[0]} {first[1]}"
 
 
 def other_server(site, obstacles, resources):

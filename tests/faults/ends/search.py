@@ -52,6 +52,12 @@ class Search:
             if was_ended or verdict.problems or not verdict.effects or "effect" in self.fixed:
                 return verdict
 
+    def among_first(self, effects):
+        """The verdict of the only change, ended at one of its first effects. That saves the run that lists them."""
+        (change,) = self.changes
+        chance = random.Random(f"{self.seed} {self.site.mode} {change.name}")
+        return self._play(self._case(change, chance.randint(1, effects), chance), change.name)
+
     def every_effect(self):
         """Yields the verdicts of each change, ended at its first effect, its second, and so on."""
         for change in self.changes:

@@ -93,7 +93,7 @@ class Site:
         settings = {"maxmemory-samples": commit.samples, "tcp-backlog": commit.backlog, "maxmemory": "256mb"}
         settings |= {"repl-diskless-sync-delay": 0, **commit.harmful}
         spec = {"name": NAME, "mode": self.mode, "engine": "valkey", "settings": settings}
-        spec["persistence"] = {"aof": commit.aof}
+        spec["persistence"] = {"aof": commit.aof, "save": ["3600 1"]}  # its default depends on `aof`
         spec["security"] = {field: {"env": name} for field, name in SECURITY[commit.password].items()}
         if commit.engine == "rebuilt":
             spec["engine"] = {"product": "bundled", "bundle": str(engines.rebuilt_bundle())}

@@ -1,7 +1,7 @@
 """A seeded sample of deploys to pods that end at an effect, each followed by a crash: see tests/faults/README.md."""
 
 import pytest
-from tests.faults.ends.changes import EDITS, MODES
+from tests.faults.ends.changes import CHANGES, EDITS, MODES
 from tests.faults.ends.pods import InPods
 from tests.faults.ends.search import Search
 
@@ -19,3 +19,20 @@ def test_what_an_ended_deploy_leaves_serves_and_survives_a_crash(kubernetes, tmp
     print(verdict)
     assert verdict.problems == []
     assert "crash" in verdict.waits
+
+
+@pytest.mark.parametrize(
+    ("mode", "change", "effects"),
+    [("standalone", "new-password", 3), ("sentinel", "add-users", 6), ("cluster", "setting", 6)],
+)
+def test_so_does_what_an_ended_reconciler_leaves(kubernetes, tmp_path, mode, change, effects):
+    if kubernetes.lab is None:
+        pytest.skip("servers can't be killed in a cluster that somebody else runs")
+    with InPods(kubernetes.lab, tmp_path / "project", mode, node_timeout=10) as site:
+        search = Search(
+            site, SEED, [CHANGES[change]], by="reconcile", at="ACL|CONFIG|/(secrets|configmaps)/cache(?!-status)"
+        )
+        verdict = search.among_first(effects)
+    print(verdict)
+    assert verdict.problems == []
+    assert verdict.last_effect
