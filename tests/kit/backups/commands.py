@@ -43,6 +43,11 @@ class Site:
         shards = len(made.ports) // (1 + replicas)
         text = SPEC.format(name=name, engine=product_of(made.servers[0]), shards=shards, replicas=replicas, ports=ports)
         (directory / "cluster.yml").write_text(text)
+        # New servers get the settings with which a deploy forms them in a second. `apply` puts the usual ones back.
+        for port in made.ports:
+            with redis.Redis("127.0.0.1", port, password=PASSWORD) as server:
+                if len(server.cluster("NODES")) == 1:
+                    server.config_set("cluster-replica-no-failover", "yes", "cluster-node-timeout", 1000)
         done = run("apply", str(directory), "--reports", str(directory / "reports"))
         assert done.exit_code == 0, done.output
 
