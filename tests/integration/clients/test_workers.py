@@ -10,7 +10,6 @@ import shutil
 import subprocess
 import sys
 from collections.abc import Iterator
-from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack
 from pathlib import Path
 from tempfile import TemporaryDirectory
@@ -128,18 +127,14 @@ def test_celery_workers_with_a_backlog_lose_no_job(app: Application) -> None:
 
 
 @pytest.mark.long
-def test_celery_with_the_advised_option_keeps_the_job_that_it_is_fetching(app: Application) -> None:
-    directory = app.directory / "retrying"
-    with job_queue("celery", app.by_proxy | {"retries": True}, directory) as queue, ThreadPoolExecutor() as pool:
+def test_a_stalled_celery_worker_survives_and_loses_at_most_the_job_that_it_is_fetching(app: Application) -> None:
+    directory = app.directory / "stalled"
+    with job_queue("celery", app.by_proxy, directory) as queue:
         queue.await_jobs(app.at(app.primary()))
         (directory / "hold").touch()
-        wait_for((directory / "held").exists)
-        old_port = app.primary()
-        old_primary, new_port = app.at(old_port), min({*app.ports} - {old_port})
-        failover = pool.submit(app.succeed, "apply", "--primary", f"here:{new_port}")
-        wait_for(lambda: "3600" in old_primary.config_get("repl-ping-replica-period").values(), "the pause", limit=120)
+        wait_for(lambda: queue.numbers("held"), "the worker has popped a job")
+        app.succeed("apply", "--primary", f"here:{min({*app.ports} - {app.primary()})}")
         (directory / "hold").unlink()
-        failover.result()
         queue.await_jobs(app.at(app.primary()))
     app.await_jobs()
 

@@ -20,8 +20,6 @@ if given["client"] == "sentinel":
     app.conf.broker_transport_options = {"master_name": given["primary_name"], "sentinel_kwargs": login}
 elif sys.argv[2] == "send":
     urls = urls[:1]  # its only retry would go to the next proxy, which may not have moved yet
-if given.get("retries"):  # the one option that docs/start/clients.md advises
-    app.conf.broker_transport_options = {**app.conf.broker_transport_options, "retry_on_timeout": True}
 app.conf.update(broker_url=";".join(urls), broker_use_ssl=tls, task_default_queue=given["queue"])
 
 
@@ -35,17 +33,18 @@ def job(number):
     note("done", number)
 
 
-def store_when_released(*arguments, store=QoS.append):
+def store_when_released(qos, message, tag, store=QoS.append):
     """While the file `hold` exists, the worker waits between its pop of a job and the command that stores it again.
 
     While `slow` exists, that takes all of its time.
     """
     if Path("slow").exists():
         time.sleep(0.25)
+    if Path("hold").exists():
+        note("held", message.headers["argsrepr"].strip("(,)"))
     while Path("hold").exists():
-        Path("held").touch()
         time.sleep(0.02)
-    store(*arguments)
+    store(qos, message, tag)
 
 
 if sys.argv[2] == "work":

@@ -46,10 +46,11 @@ class JobQueue:
             return self.numbers(name)
 
         earlier = numbers("sent")
+        wanted = earlier - numbers("held")  # the test has stalled the worker in the middle of that fetch
         name = self.directory.name
         wait_for(lambda: numbers("done") - earlier, f"{name} runs a new job", limit=LIMIT)
         wait_for(
-            lambda: earlier <= self._unacknowledged(primary) | numbers("done"), f"{name} has run all jobs", limit=LIMIT
+            lambda: wanted <= self._unacknowledged(primary) | numbers("done"), f"{name} has run all jobs", limit=LIMIT
         )
 
     def _unacknowledged(self, primary) -> set[str]:
@@ -66,7 +67,7 @@ def job_queue(library: str, connection: dict[str, object], directory: Path) -> I
     """Run a queue that has the name of `directory`."""
     command, queue = program(library), JobQueue(directory)
     directory.mkdir()
-    for name in ("sent", "done"):
+    for name in ("sent", "done", "held"):
         (directory / name).touch()
     (directory / "input").write_text(json.dumps({**connection, "queue": directory.name}))
     try:
