@@ -72,7 +72,7 @@ def test_a_sample_of_plays_and_restores(tmp_path, mode, change, front_end, effec
 
 @pytest.mark.parametrize(
     ("mode", "change"),
-    [*(("standalone", name) for name in ("roll", "stop")), ("sentinel", "setting")],
+    [*(("standalone", name) for name in ("roll", "drop-aof", "stop")), ("sentinel", "setting")],
 )
 def test_every_effect_of_the_modes_without_a_fake(tmp_path, mode, change):
     ends = 0

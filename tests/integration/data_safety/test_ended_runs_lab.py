@@ -33,8 +33,10 @@ def test_what_a_killed_deploy_leaves_serves_and_survives_a_crash(lab, tmp_path, 
     [
         ("takeover", "standalone", "take_over", 1),
         ("takeover", "sentinel", "take_over|FAILOVER", 7),
+        ("takeover", "cluster", "take_over|FAILOVER", 9),
         ("remount-alone", "standalone", "", 1),
         ("remount", "sentinel", "", 11),
+        ("remount", "cluster", "", 2),
     ],
 )
 def test_a_sample_of_the_verbs_that_need_hosts(lab, tmp_path, change, mode, pattern, effects):
