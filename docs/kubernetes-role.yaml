@@ -3,6 +3,8 @@
 #   kubectl -n redis apply -f docs/kubernetes-role.yaml
 #   kubectl -n redis create rolebinding shardwright --role=shardwright --user=ci
 #   kubectl create clusterrolebinding shardwright --clusterrole=shardwright --user=ci
+#
+# You can narrow the rules with resourceNames. `helm template` shows how the chart does that for its reconciler.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata:
@@ -10,8 +12,11 @@ metadata:
 rules:
   # One group a rule. Otherwise it grants pairs such as apps/secrets, which the admin of a namespace can't pass on.
   - apiGroups: [""]
-    resources: [services, configmaps, secrets]
+    resources: [services, configmaps]
     verbs: [get, list, create, patch, delete]
+  - apiGroups: [""]
+    resources: [secrets]
+    verbs: [get, create, patch, delete]
   - apiGroups: [apps]
     resources: [statefulsets]
     verbs: [get, list, create, patch, delete]

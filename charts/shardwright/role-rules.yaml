@@ -1,6 +1,7 @@
 # Generated from docs/kubernetes-role.yaml by: SHARDWRIGHT_UPDATE_GOLDEN=1 scripts/test tests/golden
 rules:
-  - {"apiGroups": [""], "resources": ["services", "configmaps", "secrets"], "verbs": ["get", "list", "create", "patch", "delete"]}
+  - {"apiGroups": [""], "resources": ["services", "configmaps"], "verbs": ["get", "list", "create", "patch", "delete"]}
+  - {"apiGroups": [""], "resources": ["secrets"], "verbs": ["get", "create", "patch", "delete"]}
   - {"apiGroups": ["apps"], "resources": ["statefulsets"], "verbs": ["get", "list", "create", "patch", "delete"]}
   - {"apiGroups": ["policy"], "resources": ["poddisruptionbudgets"], "verbs": ["get", "list", "create", "patch", "delete"]}
   - {"apiGroups": ["networking.k8s.io"], "resources": ["networkpolicies"], "verbs": ["get", "list", "create", "patch", "delete"]}

@@ -70,7 +70,7 @@ monitoring:
 
 # The reconciler's pod. The pods of the servers are set in cluster.kubernetes.
 resources:
-  requests: {cpu: 100m, memory: 192Mi}
+  requests: {cpu: 25m, memory: 100Mi}
   limits: {memory: 512Mi}
 podSecurityContext:
   runAsNonRoot: true

@@ -205,6 +205,7 @@ def test_the_chart_upgrades_a_release_with_its_values(project):
     for pod in (old, new):
         for probe in ("readinessProbe", "livenessProbe"):  # no value sets them
             del pod["template"]["spec"]["containers"][0][probe]
+        del pod["template"]["spec"]["containers"][0]["resources"]["requests"]  # these values leave them to the chart
     assert lacking(old["template"], new["template"]) == []
     assert lacking(of_kind(before, "NetworkPolicy"), of_kind(today, "NetworkPolicy")) == []
     for kind in ("RoleBinding", "ClusterRoleBinding"):

@@ -5,7 +5,7 @@ metadata: {{- include "shardwright.metadata" . | nindent 2 }}
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata: {{- include "shardwright.metadata" . | nindent 2 }}
-rules: {{- (.Files.Get "role-rules.yaml" | fromYaml).rules | toYaml | nindent 2 }}
+rules: {{- include "shardwright.rules" . | trim | nindent 2 }}
   {{- /* For the account that writes the status after an uninstall. Kubernetes lets nobody grant rights that they lack. */}}
   {{- $signOff := print (include "shardwright.cluster" .) "-sign-off" }}
   - {apiGroups: [""], resources: [serviceaccounts], resourceNames: [{{ $signOff }}], verbs: [create, patch]}

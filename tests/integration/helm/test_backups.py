@@ -10,7 +10,6 @@ import secrets
 import signal
 import subprocess
 import time
-import urllib.request
 from collections.abc import Iterator
 from contextlib import suppress
 from pathlib import Path
@@ -23,7 +22,18 @@ from tests.kit.imports.importing import contents, fill, old_server, raw, saved
 from tests.kit.kubernetes import KubernetesCluster
 from tests.kit.pods.deployment import Pods, import_engine, pods_of
 from tests.kit.pods.helm import Release, needs_helm
-from tests.kit.pods.helm_backups import CLAIM, await_status, count_keys, daily, remove_with_data, write_spec
+from tests.kit.pods.helm_backups import (
+    CLAIM,
+    await_status,
+    count_keys,
+    daily,
+    log_of,
+    may,
+    metrics,
+    remove_with_data,
+    run_job,
+    write_spec,
+)
 from tests.kit.pods.official_images import TALLY, import_redis_8
 from tests.kit.pods.sentinel_pods import MODE
 from tests.kit.pods.tool_image import import_tool
@@ -51,19 +61,6 @@ def client_of(pods: Pods) -> redis.RedisCluster:
 
 def type_in(pods: Pods, command: str) -> None:
     pods.lab.kubectl(*command.split()[1:])
-
-
-def metrics(pods: Pods) -> dict[str, float]:
-    address = pods.kubectl("get", "pods", "--selector=app.kubernetes.io/component=reconciler", "-ojsonpath={..podIP}")
-    opener = urllib.request.build_opener(urllib.request.ProxyHandler({}))
-    with opener.open(f"http://{address.split()[0]}:8080/metrics", timeout=30) as response:
-        lines = response.read().decode().splitlines()
-    return {re.split("[ {]", line)[0]: float(line.split()[-1]) for line in lines if line.startswith("shardwright_")}
-
-
-def log_of(pods: Pods, job: str) -> str:
-    time.sleep(1)  # tests ask again and again, and each look starts kubectl
-    return pods.kubectl("logs", f"--selector=job-name={job}", "--tail=100", "--ignore-errors")
 
 
 def kill_restore(pods: Pods) -> None:
@@ -167,28 +164,6 @@ def test_a_slow_backup_holds_up_no_deploy_and_one_into_the_pod_does_not_count(po
     await_status(release, "backup", "a restore of cache-")
     pods.kubectl("delete", "pvc", "cache-backup", "--wait=false")
     await_status(release, "backup", "none is known")
-
-
-def may(pods: Pods, account: str, right: str) -> bool:
-    user = f"--as=system:serviceaccount:{pods.space}:{account}"
-    words = pods.lab.kubectl_command(f"--namespace={pods.space}", "auth", "can-i", user, *right.split())
-    answer = subprocess.run(words, capture_output=True, text=True, timeout=60).stdout.strip()
-    return {"yes": True, "no": False}[answer]
-
-
-def run_job(pods: Pods, kind: str) -> str:
-    """Run a backup or a drill now. Returns its log."""
-    job = f"{kind}-{secrets.token_hex(2)}"
-    pods.kubectl("create", "job", job, f"--from=cronjob/cache-{kind}s")
-
-    def phases() -> set[str]:
-        time.sleep(1)  # each look starts kubectl
-        return {*pods.kubectl("get", "pods", f"--selector=job-name={job}", "-ojsonpath={..phase}").split()}
-
-    wait_for(lambda: phases() & {"Succeeded", "Failed"}, f"the end of {job}", limit=300)
-    log = log_of(pods, job)
-    assert phases() == {"Succeeded"}, log
-    return log
 
 
 def import_file(pods: Pods, dump: Path) -> tuple[int, str]:

@@ -149,11 +149,39 @@ def test_only_another_spec_gets_another_config_map(render) -> None:
 def test_the_rights_are_the_documented_ones_as_far_as_the_values_need_them(render) -> None:
     role, cluster_role = yaml.safe_load_all((ROOT / "docs/kubernetes-role.yaml").read_text())
     plain, nfs, local = (render("clusterRole: true", more) for more in ("", NFS, LOCAL))
-    assert {what for _, what in rights(role) - rights(plain["Role"])} == set()
+    assert {what for _, what in rights(role) - rights(plain["Role"])} == {"pods/portforward"}
     assert rights(local["ClusterRole"]) == rights(cluster_role)
     listing = {right for right in rights(cluster_role) if right[0] == "list"}
     assert rights(plain["ClusterRole"]) == {*listing, ("get", "persistentvolumes")}
     assert {what for _, what in rights(nfs["ClusterRole"]) - rights(plain["ClusterRole"])} == {"persistentvolumes"}
+
+
+def test_the_reconciler_reads_only_its_own_secrets_and_those_of_the_values(render) -> None:
+    values = "cluster: {tls: {secret: issued}, security: {password: {secret: '{{ .Release.Name }}-login/a'}}}"
+    rules = [rule for rule in render(values)["Role"]["rules"] if "secrets" in rule["resources"]]
+    own = {"cache", "cache-sidecars", "cache-tls", "cache.password-history"}
+
+    def names(verb: str) -> set[str]:
+        return {name for rule in rules if verb in rule["verbs"] for name in rule.get("resourceNames", ["any"])}
+
+    assert names("get") == {*own, "issued", "cache-login"}
+    assert names("patch") == names("delete") == own
+    assert names("list") == names("watch") == set()
+
+
+def test_the_role_names_all_objects_of_the_largest_deployment_with_sentinels(render, tmp_path: Path) -> None:
+    pods = "{access: port-forward, networkPolicy: {egress: []}}"
+    largest = render(f"cluster: {{mode: sentinel, replicas: 10, kubernetes: {pods}}}")
+    (tmp_path / "cluster.yml").write_text(largest["ConfigMap"]["data"]["cluster.yml"])
+    subprocess.run([SHARDWRIGHT, "render", tmp_path, f"--out={tmp_path}/out"], check=True, timeout=120)
+    objects = [one for file in (tmp_path / "out").glob("*.yaml") for one in yaml.safe_load_all(file.read_text())]
+    role = render(f"cluster: {{mode: sentinel, kubernetes: {pods}}}")["Role"]
+    names = {rule["resources"][0]: rule.get("resourceNames") for rule in role["rules"] if "delete" in rule["verbs"]}
+    for one in objects:
+        if one["kind"] != "StatefulSet":
+            assert one["metadata"]["name"] in names[f"{one['kind'].lower()}s".replace("cys", "cies")]
+    assert ("create", "pods/portforward") in rights(role)
+    assert [rule for rule in role["rules"] if "resourceNames" in rule and {"list", "watch"} & {*rule["verbs"]}] == []
 
 
 @pytest.mark.parametrize(

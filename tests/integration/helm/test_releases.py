@@ -21,7 +21,9 @@ pytestmark = [pytest.mark.kubernetes, pytest.mark.timeout(1500), needs_helm]
 
 
 def write(pods: Pods, shards: int) -> None:
-    pods.write(("engine:", f"shards: {shards}\nreplicas: 0\nengine:"))
+    size = "{requests: {cpu: 20m, memory: 64Mi}, limits: {memory: 512Mi}}"
+    resources = ("  storage:", f"  resources: {size}\n  sidecarResources: {size}\n  storage:")
+    pods.write(("engine:", f"shards: {shards}\nreplicas: 0\nengine:"), resources)
 
 
 def slots_of_primaries(pods: Pods) -> list[int]:
@@ -33,6 +35,7 @@ def slots_of_primaries(pods: Pods) -> list[int]:
 
 def test_helm_installs_grows_and_keeps_the_data(release: Release) -> None:
     pods, any_user = release.pods, {"podSecurityContext": {"runAsUser": 1000650000}}
+    pods.kubectl("create", "quota", "team", "--hard=requests.cpu=1,requests.memory=1Gi,limits.memory=6Gi")
     write(pods, 3)
     notes = release.run("install", **any_user)
     assert pods.whole()

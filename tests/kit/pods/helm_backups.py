@@ -2,7 +2,11 @@
 
 from __future__ import annotations
 
+import re
+import secrets
+import subprocess
 import time
+import urllib.request
 from datetime import UTC, datetime, timedelta
 
 import redis
@@ -58,3 +62,38 @@ def count_keys(pods: Pods) -> int:
     """The keys of all primaries."""
     with redis.RedisCluster(host=pods.address(), password=CANARY) as client:
         return int(client.dbsize(target_nodes=client.PRIMARIES))
+
+
+def metrics(pods: Pods) -> dict[str, float]:
+    address = pods.kubectl("get", "pods", "--selector=app.kubernetes.io/component=reconciler", "-ojsonpath={..podIP}")
+    opener = urllib.request.build_opener(urllib.request.ProxyHandler({}))
+    with opener.open(f"http://{address.split()[0]}:8080/metrics", timeout=30) as response:
+        lines = response.read().decode().splitlines()
+    return {re.split("[ {]", line)[0]: float(line.split()[-1]) for line in lines if line.startswith("shardwright_")}
+
+
+def log_of(pods: Pods, job: str) -> str:
+    time.sleep(1)  # tests ask again and again, and each look starts kubectl
+    return pods.kubectl("logs", f"--selector=job-name={job}", "--tail=100", "--ignore-errors")
+
+
+def may(pods: Pods, account: str, right: str) -> bool:
+    user = f"--as=system:serviceaccount:{pods.space}:{account}"
+    words = pods.lab.kubectl_command(f"--namespace={pods.space}", "auth", "can-i", user, *right.split())
+    answer = subprocess.run(words, capture_output=True, text=True, timeout=60).stdout.strip()
+    return {"yes": True, "no": False}[answer]
+
+
+def run_job(pods: Pods, kind: str) -> str:
+    """Run a backup or a drill now. Returns its log."""
+    job = f"{kind}-{secrets.token_hex(2)}"
+    pods.kubectl("create", "job", job, f"--from=cronjob/cache-{kind}s")
+
+    def phases() -> set[str]:
+        time.sleep(1)  # each look starts kubectl
+        return {*pods.kubectl("get", "pods", f"--selector=job-name={job}", "-ojsonpath={..phase}").split()}
+
+    wait_for(lambda: phases() & {"Succeeded", "Failed"}, f"the end of {job}", limit=300)
+    log = log_of(pods, job)
+    assert phases() == {"Succeeded"}, log
+    return log

@@ -87,7 +87,7 @@ def shard(tmp_path, monkeypatch):
     with api_server() as server:
         shard = Shard(server, tmp_path)
         monkeypatch.setattr(disks, "PodStreams", lambda _api: shard)
-        monkeypatch.setattr(disks, "may_exec", lambda _api: True)
+        monkeypatch.setattr(disks, "may_exec", lambda _api, _pods: True)
         monkeypatch.setattr(disks, "lost_members", lambda *_: ())
         monkeypatch.setattr(disks, "end_disk_pods", lambda *_: None)
         monkeypatch.setattr(shard.volumes, "_mounted", shard.mounted)

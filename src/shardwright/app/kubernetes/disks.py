@@ -124,7 +124,7 @@ class Volumes:
             end_disk_pods(api, platform.clock, platform.spec.name)
         self._pods = read_pods(api, platform.spec.name)
         disks = dict(self._without_looking(names))
-        if not may_exec(api):
+        if not any(may_exec(api, [name]) for name in names):
             return dict.fromkeys(names, Disk(unknown="this user may not create pods/exec")) | disks
         if self._changes:
             self._await_deleted({*stopped} - disks.keys())

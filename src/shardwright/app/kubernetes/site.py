@@ -403,7 +403,7 @@ class PodSite:
         """See `Site.seed_files`."""
         from shardwright.platforms.kubernetes.control import seed_files  # only restores need it
 
-        if not seed_files.can_enter_pods(self.platform.api, self.platform.spec.name):
+        if not seed_files.can_enter_pods(self.platform.api, self.platform.spec):
             return None
         return seed_files.PodSeedFiles(self.platform, self.session.mode.servers.nodes, self.session.require_lock)
 

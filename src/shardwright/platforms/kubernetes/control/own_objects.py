@@ -2,12 +2,16 @@
 
 from __future__ import annotations
 
-from shardwright.platforms.kubernetes.control.client.api import MANAGER, Api, Object
+from functools import partial
+
+from shardwright.platforms.kubernetes.control.client.api import MANAGER, Api, Object, if_allowed
 from shardwright.platforms.kubernetes.ownership import INSTANCE, MANAGED_BY, MARK, owner
 from shardwright.platforms.kubernetes.pruning import missing_protection
 
 KINDS = ("StatefulSet", "PodDisruptionBudget", "NetworkPolicy", "Service", "ConfigMap", "Secret")
 """What a deploy creates in the namespace, in the order of a removal."""
+_OPTIONAL_SECRETS = ("-sidecars", "-tls", ".password-history")
+"""The suffixes of a cluster's Secrets, beside the one with its own name."""
 
 
 def read_objects(api: Api, kind: str, cluster: str, labels: str = "") -> list[Object]:
@@ -15,12 +19,23 @@ def read_objects(api: Api, kind: str, cluster: str, labels: str = "") -> list[Ob
     more = f",{labels}" if labels else ""
     if kind == "Pod":
         return api.objects(kind, f"{INSTANCE}={cluster},{MANAGED_BY}={MANAGER}{more}")
+    if kind == "Secret":
+        assert not labels
+        return _read_secrets(api, cluster)
     # In this order, an object that gets its mark meanwhile is not missed.
     unmarked = [
         one for one in api.objects(kind, f"{MANAGED_BY}={MANAGER},!{MARK}{more}") if owner(kind, one) == cluster
     ]
     found = {one["metadata"]["name"]: one for one in (*unmarked, *api.objects(kind, f"{MARK}={cluster}{more}"))}
     return [found[name] for name in sorted(found)]
+
+
+def _read_secrets(api: Api, cluster: str) -> list[Object]:
+    """By name, because the right to list Secrets shows the content of all in the namespace."""
+    secrets = [api.get("Secret", cluster)]
+    # A Role need not name those that this cluster does not use.
+    secrets += [if_allowed(partial(api.get, "Secret", cluster + suffix)) for suffix in _OPTIONAL_SECRETS]
+    return [secret for secret in secrets if secret is not None and owner("Secret", secret) == cluster]
 
 
 def protect_objects(api: Api, cluster: str, *kinds: str) -> None:

@@ -574,7 +574,7 @@ class KubernetesPlatform:
             refuse_other_mode(self.spec, claims or in_memory)
             refuse_other_storage(self.spec, pods, claims)
             refuse_shrinking(self.needs, pods, claims)
-            require_rights(self.api, forwards=pods_of(self.spec).access is not Access.DIRECT)
+            require_rights(self.api, {*pods, *self._pod_names}, forwards=pods_of(self.spec).access is not Access.DIRECT)
             refuse_half_restored(self.api, self.spec)
             self._check_volumes(claims, refusals)
             files = (self.api.get("ConfigMap", self.spec.name) or {}).get("data") or {}

@@ -17,8 +17,10 @@ from shardwright.platforms.kubernetes.control.client.rights import may_exec
 from shardwright.platforms.kubernetes.control.platform import KubernetesPlatform
 from shardwright.platforms.kubernetes.control.pods.watch_pods import read_pods, selector
 from shardwright.platforms.kubernetes.control.storage.restores import write_record
+from shardwright.platforms.kubernetes.pod_names import declared_seats
 from shardwright.platforms.seed_files import DIFFERS, STALL_SECONDS
 from shardwright.ports import Clock, RequireLock
+from shardwright.spec.model import ClusterSpec
 from shardwright.waiting import Wait
 
 SCRIPT = ("sh", "/etc/shardwright/seed.sh")
@@ -33,11 +35,11 @@ _FULL = ("No space left", "uota exceeded")
 _LAST_WORDS = 400
 
 
-def can_enter_pods(api: Api, cluster: str) -> bool:
+def can_enter_pods(api: Api, spec: ClusterSpec) -> bool:
     """Whether this user may run commands in the servers' pods. Only a try shows what admission policies say."""
-    if not may_exec(api):
+    if not may_exec(api, [seat.name for seat in declared_seats(spec)]):
         return False
-    running = [pod.name for pod in read_pods(api, cluster).values() if pod.running]
+    running = [pod.name for pod in read_pods(api, spec.name).values() if pod.running]
     try:
         if running:
             PodStreams(api).output(running[0], ("sh", "-c", "echo"), SECONDS)

@@ -2,16 +2,21 @@
 
 from __future__ import annotations
 
-from base64 import b64decode
+from contextlib import suppress
 
-from shardwright.errors import PlanError
+from shardwright.errors import ObservationError, PlanError
 from shardwright.model.certificates import Certificates
 from shardwright.model.option_words import ENVIRONMENT
+from shardwright.platforms.kubernetes.containers import CERTIFICATES
 from shardwright.platforms.kubernetes.control.client.api import Api
+from shardwright.platforms.kubernetes.control.client.port_forward import PodStreams
 from shardwright.platforms.kubernetes.control.own_objects import read_objects
+from shardwright.platforms.kubernetes.control.pods.watch_pods import read_pods
+from shardwright.platforms.kubernetes.control.records.secrets import secret_fields
 from shardwright.server.config_lines import values_of
 from shardwright.server.start_lines import start_lines
 
+_SECONDS = 30.0
 STOP_FIRST = (
     f"put tls back; or stop the cluster, which keeps its saved data:  shardwright remove {ENVIRONMENT} "
     "--data allow=stops-servers  and deploy again"
@@ -45,12 +50,28 @@ def refuse_other_ca(api: Api, cluster: str, certificates: Certificates) -> None:
     sets = read_objects(api, "StatefulSet", cluster)
     volumes = [volume for one in sets for volume in one["spec"]["template"]["spec"].get("volumes") or ()]
     secrets = {volume["secret"]["secretName"] for volume in volumes if volume["name"] == "tls"}
-    fields = [(api.get("Secret", secret) or {}).get("data") or {} for secret in secrets]
-    trusted = {b64decode(field["ca.crt"]).decode("utf-8", "replace") for field in fields if "ca.crt" in field}
-    if trusted - {certificates.ca}:
+    trusted = [_trusted_ca(api, cluster, secret) for secret in secrets]
+    if any(lines and lines != certificates.ca.splitlines() for lines in trusted):
         text = f"the pods trust a CA other than {certificates.ca_file}: they and their clients would refuse each other"
         hint = f"copy the directory tls from the machine that first deployed the cluster; or {STOP_FIRST}"
         raise PlanError("tls-other-ca", text, hint=hint)
+
+
+def _trusted_ca(api: Api, cluster: str, secret: str) -> list[str]:
+    """The lines of ca.crt in a Secret that the pods mount; none if it has no such key, or is forbidden while no pod runs."""
+    try:
+        return secret_fields(api, secret).get("ca.crt", b"").decode("utf-8", "replace").splitlines()
+    except ObservationError as error:
+        if error.code != "kubernetes-forbidden":
+            raise
+        # After a change of tls.secret, the chart's Role names only the new Secret.
+        running = [pod.name for pod in read_pods(api, cluster).values() if pod.running]
+        for pod in running:
+            with suppress(OSError):
+                return PodStreams(api).script(pod, f"cat {CERTIFICATES}/ca.crt", _SECONDS, _SECONDS)
+        if running:
+            raise
+        return []
 
 
 def refuse_port_change(before: str, wanted: str) -> None:
