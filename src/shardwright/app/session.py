@@ -282,6 +282,7 @@ class Session:
             platform.writes_files,
             tls=tls,
             guards=platform.try_guards,
+            needing_restart=platform.with_old_certificate_files,
         )
 
     def _tls_change(self, transport: Transport) -> TlsChange | None:

@@ -80,6 +80,9 @@ class Platform(Protocol):
             ShardwrightError: it has failed at all of them.
         """
 
+    def with_old_certificate_files(self) -> Collection[str]:
+        """The names of the seats whose servers can see the wanted certificate only after a restart."""
+
     def try_guards(self, seats: Collection[Seat]) -> Iterable[Finding]:
         """Findings about guards that can't connect to these servers, which accept shardwright's connections with TLS."""
 

@@ -85,6 +85,10 @@ class HostsPlatform:
     def unreached_data(self) -> None:
         """None: only the user knows whether a host that does not answer still has its data."""
 
+    def with_old_certificate_files(self) -> Collection[str]:
+        """None: a deploy replaces the files of running servers."""
+        return ()
+
     def key_records(self) -> Iterable[str]:
         """See `Platform.key_records`."""
         return [host.key_record for host in self.told() if host.looked]

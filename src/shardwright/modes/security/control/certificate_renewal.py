@@ -58,6 +58,7 @@ class CertificateRenewal:
         writes_files: whether the same run updates the servers' files. If not, no certificate is loaded.
         tls: the section `tls` of `cluster.yml`.
         guards: lets the guards connect to servers, and returns findings about those that can't.
+        needing_restart: returns the names of the seats that get the new files only with a restart.
     """
 
     wanted: Certificates
@@ -67,6 +68,7 @@ class CertificateRenewal:
     writes_files: bool = True
     tls: Tls = field(kw_only=True)
     guards: Callable[[Collection[Seat]], Iterable[Finding]] = field(default=lambda _: (), kw_only=True)
+    needing_restart: Callable[[], Collection[str]] = field(default=tuple, kw_only=True)
 
     def forecast(self, seats: Iterable[Seat]) -> tuple[Phase, ...]:
         """The phases that a deploy carries out after it has written the files.
@@ -76,7 +78,9 @@ class CertificateRenewal:
         """
         stale = self.outdated(seats)
         self.refuse_lockout(stale)
-        return load_phases(stale, LIMIT_PODS if self.wanted.domain else LIMIT)
+        restarting = self.needing_restart() if stale else ()
+        loading = [seat for seat in stale if seat.name not in restarting]
+        return load_phases(loading, LIMIT_PODS if self.wanted.domain else LIMIT)
 
     def refuse_lockout(self, seats: Iterable[Seat]) -> None:
         """Refuse new certificates without clientAuth while running servers and Sentinels still ask for certificates.

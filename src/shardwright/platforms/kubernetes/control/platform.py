@@ -114,6 +114,7 @@ from shardwright.platforms.kubernetes.manifests import (
     pods_of,
     public_configuration,
     server_files,
+    tls_secret,
     wanted_members,
 )
 from shardwright.platforms.kubernetes.module_pods import unloaded_findings
@@ -265,6 +266,15 @@ class KubernetesPlatform:
     def prober(self) -> BusProber | None:
         """None: shardwright does not run probes inside pods."""
         return None
+
+    def with_old_certificate_files(self) -> Collection[str]:
+        """The pods that mount another Secret than `cluster.yml` names."""
+        names = []
+        for pod in read_objects(self.api, "Pod", self.spec.name):
+            for volume in pod["spec"].get("volumes", ()):
+                if volume["name"] == "tls" and volume["secret"]["secretName"] != tls_secret(self.spec):
+                    names.append(pod["metadata"]["name"])
+        return names
 
     def try_guards(self, seats: Collection[Seat]) -> Iterable[Finding]:  # noqa: ARG002 - as in `Platform`
         """None: the probes of each pod connect with the guard's client and certificate."""
