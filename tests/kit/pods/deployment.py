@@ -73,8 +73,9 @@ class Pods:
         return self.start_program([str(SHARDWRIGHT)], *words)
 
     def start_program(self, program: Sequence[str], *words: str) -> subprocess.Popen[str]:
-        """Start another program that takes the same arguments as shardwright. With PYTHONPATH, it is an earlier release."""
-        if any(word.startswith("PYTHONPATH=") for word in program):  # up to 0.5.0, they list Secrets
+        """Start another program that takes the same arguments as shardwright."""
+        is_earlier_release = any(word.startswith("PYTHONPATH=") and word != f"PYTHONPATH={ROOT}" for word in program)
+        if is_earlier_release:  # up to 0.5.0, they list Secrets
             rule = {"apiGroups": [""], "resources": ["secrets"], "verbs": ["list"]}
             patch = json.dumps([{"op": "add", "path": "/rules/-", "value": rule}])
             self.kubectl("patch", "role", "shardwright", "--type=json", f"--patch={patch}")
