@@ -1,14 +1,16 @@
 """Upgrades that nobody watches restart only what they must. The judges are kubectl and redis-py."""
 
 import os
+import re
 import secrets
 import signal
 
 import pytest
 from tests.kit.pods.deployment import import_engine, pods_of
+from tests.kit.pods.helm import HELM, needs_helm, release_of
 from tests.kit.pods.reconciling import reconciler_of
 from tests.kit.pods.sentinel_pods import MODE, import_programs, no_write_lost
-from tests.kit.projects.environments import NEXT
+from tests.kit.projects.environments import NEXT, ROOT
 from tests.kit.waiting import wait_for
 
 pytestmark = [pytest.mark.kubernetes, pytest.mark.timeout(900)]
@@ -154,6 +156,25 @@ def test_a_plain_deploy_changes_nothing_beside_a_pod_that_it_does_not_repair(pod
     pods.kubectl("exec", name, "--container=sentinel", "--", "rmdir", mark)
     run(pods, "deploy")
     assert [server.ping() for server in pods.clients(NEXT)] == [True] * 3
+
+
+@pytest.mark.long
+@needs_helm
+def test_the_line_of_the_manual_prints_why_helm_has_failed(kubernetes, tool_image, tmp_path):
+    page = (ROOT / "docs/kubernetes/helm.md").read_text()
+    on_failure = re.search(r"--wait (\|\|\n.*)", page)[1]
+    with release_of(kubernetes.lab, tool_image, tmp_path) as release:
+        pods = release.pods
+        pods.write(STANDALONE)
+        release.run("install", allow=["restarts-without-replica"])
+        before = pods.uids()
+        helm = f"{HELM} --kubeconfig={pods.lab.kubeconfig} -n redis upgrade cache {release.chart} --values values.yaml"
+        line = f"{helm} --set cluster.kubernetes.image={MISTYPED} --timeout 120s --wait {on_failure}"
+        code, output = pods.types(line.replace("-n redis", f"-n {pods.space}"))
+        assert code == 1
+        assert f'"{MISTYPED}" is not present' in output
+        release.finish(release.start("rollback", "cache", "--wait"))
+        assert pods.uids() == before
 
 
 @pytest.mark.long
