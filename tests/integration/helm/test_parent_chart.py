@@ -130,7 +130,7 @@ def test_two_releases_ten_upgrades_and_a_rollback(shop):
         ({"cache.cluster.kubernetes.resources.limits.memory": "300Mi"}, {"cache"}),
         ({"sessions.cluster.kubernetes.image": next_engine}, {"sessions"}),
         ({r"queue.cluster.kubernetes.annotations.kubectl\.kubernetes\.io/restartedAt": "today"}, {"queue"}),
-        ({"queue.cluster.persistence.fsync": "always"}, set()),
+        ({"queue.cluster.settings.timeout": 900}, set()),
     ]
     neighbours = green.containers()
     with blue.writing(), green.writing():
@@ -139,7 +139,7 @@ def test_two_releases_ten_upgrades_and_a_rollback(shop):
             blue.upgrade(changes)
             print(f"{time.monotonic() - began:.0f} s: {changes}")
             assert blue.restarted_since(before) == restarts, changes
-        assert blue.client("queue").config_get("appendfsync") == {"appendfsync": "always"}
+        assert blue.client("queue").config_get("timeout") == {"timeout": "900"}
         blue.helm("rollback", "blue", "2")  # Helm keeps ten revisions
     assert next_engine not in pods.kubectl("get", "pods", "-ojsonpath={.items[*].spec..image}")
     assert blue.client("cache").info()["maxmemory"] == 100 << 20
