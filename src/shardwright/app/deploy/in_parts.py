@@ -24,6 +24,11 @@ def hosts_of(session: Session) -> HostSite:
 class DeployInParts(Deploy):
     """The parts for all hosts together: `install` before the tasks that configure them, and `form` after these."""
 
+    @property
+    def knows_options(self) -> bool:
+        """False: each part has its own consents."""
+        return False
+
     def prepare_site(self, before_start: Callable[[], object]) -> None:
         """Leave the hosts to their own tasks. No task for all hosts comes between these and the start of the servers."""
         before_start()

@@ -78,12 +78,19 @@ def check_new_files(session: Session, running: Sequence[Seat], refusals: list[Sh
     return losing_modules
 
 
-def check_plan(session: Session, supervisor: Supervisor | None) -> None:
-    """Raise what would end the run only after its files are written. `supervisor` tells which servers would restart."""
+def check_plan(session: Session, supervisor: Supervisor | None, *, knows_options: bool) -> None:
+    """Raise what would end the run only after its files are written.
+
+    Args:
+        session: the run.
+        supervisor: tells which servers would restart.
+        knows_options: whether the request has the consents for the plan, and says whether servers may restart.
+    """
     try:
         session.find_servers()
         with session.context() as context:
-            expected = replace(context, supervisor=supervisor, deep=False)
+            restart = context.restart and knows_options
+            expected = replace(context, supervisor=supervisor, restart=restart, deep=False)
             if new := session.site.new_processes():
                 hazards = session.mode.growth_hazards(expected, new)
             else:
@@ -92,7 +99,8 @@ def check_plan(session: Session, supervisor: Supervisor | None) -> None:
         if error.code in _LASTING and not error.may_pass:
             raise
         return
-    if refusal := missing_consent(hazards, (*session.request.allow, *_OF_INCIDENTS), "the plan"):
+    refusal = missing_consent(hazards, (*session.request.allow, *_OF_INCIDENTS), "the plan")
+    if refusal is not None and knows_options:
         raise refusal
 
 

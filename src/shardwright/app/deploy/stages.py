@@ -212,7 +212,8 @@ class Deploy:
                 self.session.site.inspect()
             except PlanError as refusal:
                 raise self._with_other_reasons(refusal) from None
-            refuse_down_members(self.session)
+            if self.knows_options:
+                refuse_down_members(self.session)
         self.session.site.catch_up()  # the survey could not read a server that refuses us
         self.survey()
 
@@ -291,8 +292,12 @@ class Deploy:
         elif supervisor is None and refusals:  # the run ends anyway, so it says what else is known by now
             supervisor = session.platform.supervisor
         if supervisor is not None and not self.restores:
+            # Settings can wait for a later part and its consents. An installed engine can't: each crash would start it.
+            knows_options = self.knows_options or bool(upgraded)
             with collected(refusals):
-                server_plan.check_plan(session, None if self._has_plan_file else supervisor)
+                server_plan.check_plan(
+                    session, None if self._has_plan_file else supervisor, knows_options=knows_options
+                )
         return refusals
 
     def await_unrepaired(self) -> None:
@@ -413,6 +418,11 @@ class Deploy:
     def restores(self) -> bool:
         """Whether the run fills shards from a backup."""
         return False
+
+    @property
+    def knows_options(self) -> bool:
+        """Whether `install` gets the same options as `converge`."""
+        return True
 
     def deploy_servers(self, context: RunContext, findings: Sequence[Finding]) -> None:
         """Let the mode carry out its plan, and keep the proof. `findings` are added to the report."""

@@ -20,7 +20,7 @@ options:
   restart:
     description:
       - Whether M(shardwright.deploy.form_cluster) will restart servers.
-      - If so, O(allow) must name the hazards of these restarts, too.
+      - If so, a new engine is installed only if O(allow) names the hazards of these restarts.
     type: bool
     default: true
   results:
