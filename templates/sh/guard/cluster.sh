@@ -27,7 +27,6 @@ find_members() { # PORT
 
 look_around() {
     ask_members
-    alone=no
     [ -n "$doubt" ] && [ "$platform" = hosts ] || return 0
     if has_expired; then
         add_standing excluded 'the cluster bus' 'would reject the expired certificate of this host; a deploy renews it'

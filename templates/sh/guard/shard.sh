@@ -33,7 +33,7 @@ settle_role() { # PORT OWN-COPY: returns when the server may start. Sets `doubt`
 
 choose_action() { # PORT: looks at all members once, and sets `action`
     [ -z "$best" ] || own_copy=$(overtaken_copy "$own_copy")
-    standings='' waits='' best='' heir='' passed_over='' doubt=''
+    standings='' waits='' best='' heir='' passed_over='' doubt='' alone=no
     look_around "$1"
     drop_used_consent
     # shellcheck disable=SC2086  # a word for each member
