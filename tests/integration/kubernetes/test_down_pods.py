@@ -143,6 +143,9 @@ def test_a_cluster_changes_beside_a_pending_pod_and_a_bad_image_costs_only_one(p
 
     pods.write(TLS, USER, SETTING, (pods.image, "docker.io/local/mistyped:1"))
     run(pods, "deploy", SKIP, code=5)
+    # A shard now has only one server, so the image is tried first.
+    assert "image-unusable" in run(pods, "deploy", SKIP, code=5)
+    pods.write(TLS, USER, (pods.image, "docker.io/local/mistyped:1"))
     assert "is not skipped" in run(pods, "deploy", SKIP, code=5)
     assert len(accepting(pods, CANARY, **encrypted)) == 5
 

@@ -135,6 +135,7 @@ def test_a_host_that_does_not_answer_is_given_up(spec: str, monkeypatch: pytest.
         return 0, "", ""
 
     monkeypatch.setattr("shardwright.platforms.hosts.changes.batch_limits.INSPECTION_SECONDS", 0.05)
+    monkeypatch.setattr("shardwright.platforms.hosts.control.member_logins.SECONDS", 0.05)
     begun = time.monotonic()
     with pytest.raises(ObservationError) as caught:
         hosts.look(*on(spec, "h1", hang))
