@@ -37,5 +37,5 @@ def test_a_server_that_runs_without_a_place_is_still_shown() -> None:
     lines = [line.split() for line in status_text(verify(wanted, read_state(wanted, cluster.transport()))).splitlines()]
     assert {line[2]: line[3] for line in lines if unused[0].name in line or unused[1].name in line} == {
         unused[0].name: "spare",
-        unused[1].name: "silent",
+        unused[1].name: "unreachable",
     }
