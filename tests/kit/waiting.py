@@ -7,16 +7,21 @@ from collections.abc import Callable
 
 PAUSE = 0.02
 """Seconds between two checks."""
+LONGEST_PAUSE = 2.0
 
 
 def wait_for(condition: Callable[[], object], what: str = "the condition", limit: float = 60) -> None:
     """Wait until `condition` returns something true. After `limit` seconds, the test fails and names `what`."""
     __tracebackhide__ = True  # pytest then shows the caller's line
-    end = time.monotonic() + limit
+    began = checked = time.monotonic()
     while not condition():
-        if time.monotonic() > end:
+        now = time.monotonic()
+        if now - began > limit:
             raise AssertionError(f"not within {limit:g} s: {what}")
-        time.sleep(PAUSE)
+        # A check that starts a program, such as kubectl, would take the processor from what it waits for.
+        rest = min(4 * (now - checked), (now - began) / 10, LONGEST_PAUSE)
+        time.sleep(max(PAUSE, rest))
+        checked = time.monotonic()
 
 
 def await_replication(primary, replicas: int) -> None:

@@ -266,8 +266,13 @@ def pods_of(lab: KubernetesLab, directory: Path, image: str, space: str = "pods"
     config.chmod(0o600)
     lab.kubectl(f"--kubeconfig={config}", "config", "set-credentials", "deployer", f"--token={token}")
     lab.kubectl(f"--kubeconfig={config}", "config", "set-context", "--current", "--user=deployer")
-    yield made
-    lab.kubectl("delete", "namespace", space, "--wait=false")
+    try:
+        yield made
+    finally:
+        print(made.kubectl("get", "pods", "--output=wide"))  # shown after a failure
+        lab.kubectl("delete", "namespace", space, "--wait=false")
+        # With their own grace period, primaries would wait for successors that end, too.
+        made.kubectl("delete", "pods", "--all", "--grace-period=1", "--wait=false")
 
 
 def start_by_hand(pods: Pods, settings: tuple[str, ...] = ()) -> subprocess.Popen[str]:
