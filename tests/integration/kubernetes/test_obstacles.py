@@ -59,7 +59,7 @@ def deploy(pods: Pods, wanted: int = 0) -> str:
 def test_pods_get_the_files_of_a_deploy_that_was_killed_after_it_wrote_them(pods: Pods) -> None:
     pods.write(SMALL, ("settings: {", "settings: {slowlog-max-len: 77, "))
     effect = "PATCH /api/v1/namespaces/obstacles/configmaps/cache"
-    program = ["env", f"PYTHONPATH={ROOT}", sys.executable, "-m", "tests.kit.pods.killed_deploy", effect, "after"]
+    program = ["env", f"PYTHONPATH={ROOT}", sys.executable, "-m", "tests.kit.pods.killed_deploy", effect]
     killed = pods.start_program(program, "deploy").communicate(timeout=200)[0]
     assert effect in killed, killed
     assert "pod-files-unknown" not in deploy(pods)

@@ -1,10 +1,9 @@
-"""Runs `shardwright`, and kills it right before or after one of its effects on Kubernetes.
+"""Runs `shardwright`, and kills it right after one of its effects on Kubernetes.
 
-    python -m tests.kit.pods.killed_deploy NUMBER|NAME before|after ARGUMENTS...
+    python -m tests.kit.pods.killed_deploy PATTERN ARGUMENTS...
 
-An effect is a request that changes an object, or a batch of commands that changes one server. The first one has the
-number 1. Requests for the lock don't count, because their number depends on time. A run with fewer effects ends
-normally.
+An effect is a request that changes an object, or a batch of commands that changes one server. The first one whose
+name matches the pattern is the last. Requests for the lock don't count. A run without such an effect ends normally.
 """
 
 from __future__ import annotations
@@ -13,30 +12,21 @@ import os
 import signal
 import sys
 from collections.abc import Callable
-from itertools import count
+from fnmatch import fnmatchcase
 from typing import Any
 
 from tests.kit.failures.effects import Request, watch_api, watch_servers
 
 from shardwright.frontends.cli import main
 
-MOMENTS = ("before", "after")
 
-
-def killing(fatal: str, moment: str) -> Callable[[Request], Any]:
-    """A function that sends requests, and kills this process at the effect with the number or name `fatal`."""
-    numbers = count(1)
+def killing(pattern: str) -> Callable[[Request], Any]:
+    """A function that sends requests, and kills this process after the first effect that matches `pattern`."""
 
     def handle(request: Request) -> Any:
-        if not request.effect:
-            return request.send()
-        number = next(numbers)
-        if last := fatal in (str(number), request.effect):
-            print(f"killed {moment} effect {number}: {request.peer} {request.effect}", flush=True)
-        if last and moment == "before":
-            os.kill(os.getpid(), signal.SIGKILL)
         done = request.send()
-        if last and moment == "after":
+        if fnmatchcase(request.effect, pattern):
+            print(f"killed after {request.peer} {request.effect}", flush=True)
             os.kill(os.getpid(), signal.SIGKILL)
         return done
 
@@ -44,7 +34,7 @@ def killing(fatal: str, moment: str) -> Callable[[Request], Any]:
 
 
 if __name__ == "__main__":
-    handler = killing(sys.argv[1], sys.argv[2])
+    handler = killing(sys.argv[1])
     watch_api(handler)
     watch_servers(handler)
-    main(sys.argv[3:])
+    main(sys.argv[2:])
