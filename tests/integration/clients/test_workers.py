@@ -63,10 +63,7 @@ class Application(Deployment):
             queue.await_jobs(self.at(self.primary()))
 
 
-@pytest.fixture(
-    scope="module",
-    params=["bundled", *(pytest.param(shape, marks=pytest.mark.long) for shape in ("bundled-tls", "redis"))],
-)
+@pytest.fixture(scope="module", params=["bundled", pytest.param("redis-tls", marks=pytest.mark.long)])
 def app(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Application]:
     engine, _, tls = request.param.partition("-")
     if engine == "redis":

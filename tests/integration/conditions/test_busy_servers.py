@@ -14,8 +14,6 @@ from tests.kit.waiting import wait_for
 
 pytestmark = [pytest.mark.engine, pytest.mark.timeout(3600)]
 
-each_mode = pytest.mark.parametrize("mode", ["cluster", "sentinel"])
-each_engine = pytest.mark.parametrize("engine", ["valkey", "redis-7.0"])
 QUICK = slow(save=0, load=0)
 """The keys of a slow shard. Each test slows down only the work that it is about."""
 BUSY = 25
@@ -46,9 +44,17 @@ def begin(state, made, primary, replica):
 
 
 @pytest.mark.long
-@each_engine
-@each_mode
-@pytest.mark.parametrize("action", ["stop", "kill", "deploy"])
+@pytest.mark.parametrize(
+    ("action", "mode", "engine"),
+    [  # The mode decides who takes over, and the engine how a copy is saved. Each action meets both of each.
+        ("stop", "cluster", "valkey"),
+        ("stop", "sentinel", "redis-7.0"),
+        ("kill", "cluster", "redis-7.0"),
+        ("kill", "sentinel", "valkey"),
+        ("deploy", "cluster", "valkey"),
+        ("deploy", "sentinel", "redis-7.0"),
+    ],
+)
 def test_a_busy_server_loses_no_write(tmp_path, action, mode, engine):
     states = ["saves", "rewrites", "sends", "receives", "loads"]
     if engine != "valkey":  # Valkey makes the copy itself its append-only file
@@ -70,7 +76,7 @@ def test_a_busy_server_loses_no_write(tmp_path, action, mode, engine):
 
 
 @pytest.mark.long
-@each_mode
+@pytest.mark.parametrize("mode", ["cluster", "sentinel"])
 def test_a_copy_and_a_last_save_of_minutes_are_awaited_and_shown(tmp_path, mode):
     with under(QUICK, tmp_path, mode, persistence={"aof": False}) as made:
         primary, replica, *_ = made.largest_shard()

@@ -1,4 +1,7 @@
-"""Each verb under each condition of production, in both modes, on two engines, while a client writes.
+"""Each verb under the conditions of production, while a client writes.
+
+Each verb runs slow, far and full, in both modes and on both engines, but not in every combination. Each mode has its own
+waits, so both run slow. Only verbs that read or move keys meet huge ones, and only those that need room a full store.
 
 Choose with -k, such as ``-k 'far and cluster and valkey'``. The slow cases mostly wait, so they can run side by side.
 `reboot` is in test_conditions_lab.py.
@@ -8,14 +11,11 @@ import pytest
 from tests.kit.conditions.table import CONDITIONS
 from tests.kit.conditions.under_condition import JOURNALS, under
 
-pytestmark = [
-    pytest.mark.engine,
-    pytest.mark.long,
-    pytest.mark.timeout(3600),
-    pytest.mark.parametrize("engine", ["valkey", "redis-7.0"]),
-    pytest.mark.parametrize("mode", ["cluster", "sentinel"]),
-    pytest.mark.parametrize("condition", CONDITIONS),
-]
+pytestmark = [pytest.mark.engine, pytest.mark.long, pytest.mark.timeout(3600)]
+
+
+def cases(*rows):
+    return pytest.mark.parametrize(("condition", "mode", "engine"), [row.split() for row in rows])
 
 
 @pytest.fixture
@@ -24,6 +24,14 @@ def made(tmp_path, condition, mode, engine):
         yield deployment
 
 
+@cases(
+    "slow cluster redis-7.0",
+    "slow sentinel valkey",
+    "far sentinel redis-7.0",
+    "full-cache cluster valkey",
+    "full-huge-key sentinel valkey",
+    "full-huge-elements cluster redis-7.0",
+)
 def test_looks_and_a_restart(made):
     primary = made.largest_shard()[0]
     process = made.at(primary).info("server")["run_id"]
@@ -36,6 +44,12 @@ def test_looks_and_a_restart(made):
     made.assert_kept()
 
 
+@cases(
+    "slow cluster valkey",
+    "slow sentinel redis-7.0",
+    "far cluster redis-7.0",
+    "full-cache sentinel valkey",
+)
 def test_a_stop_and_a_start(made):
     with made.writing():
         made.must("stop", ".", "--allow", "stops-servers")
@@ -43,11 +57,27 @@ def test_a_stop_and_a_start(made):
     made.assert_kept()
 
 
+@cases(
+    "slow cluster valkey",
+    "slow sentinel redis-7.0",
+    "far sentinel valkey",
+    "full-cache cluster redis-7.0",
+)
 def test_a_drill(made):
     made.must("drill", ".", "--confirm-drill", made.name, "--drill-target", f"here:{made.largest_shard()[0]}")
     made.assert_kept()  # the drill has its own writers, and a crash may lose the last writes of any other
 
 
+@cases(
+    "slow cluster valkey",
+    "slow sentinel redis-7.0",
+    "far cluster valkey",
+    "full-cache cluster redis-7.0",
+    "full-cache sentinel valkey",
+    "full-store cluster valkey",
+    "full-huge-key cluster redis-7.0",
+    "full-huge-elements cluster valkey",
+)
 def test_growing_and_shrinking(made, condition):
     field, added = ("shards", made.free[6:8]) if made.sharded else ("replicas", made.free[3:4])
     with made.writing():
@@ -64,6 +94,15 @@ def test_growing_and_shrinking(made, condition):
     made.assert_kept()
 
 
+@cases(
+    "slow cluster valkey",
+    "slow sentinel redis-7.0",
+    "far cluster redis-7.0",
+    "full-cache sentinel valkey",
+    "full-store cluster redis-7.0",
+    "full-huge-key cluster valkey",
+    "full-huge-elements sentinel redis-7.0",
+)
 def test_a_backup_comes_back_by_restore_and_by_import(made):
     with made.writing():
         before = {key: set(made.acknowledged[key]) for key in JOURNALS}

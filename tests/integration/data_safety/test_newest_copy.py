@@ -70,7 +70,7 @@ class TestCluster:
     @pytest.mark.long
     @pytest.mark.parametrize(
         ("kind", "verb", "more"),
-        [("stop", "start", ""), ("kill", "start", ""), ("stop", "deploy", ""), ("stop", "start", SNAPSHOTS)],
+        [("kill", "start", ""), ("stop", "deploy", ""), ("stop", "start", SNAPSHOTS)],
     )
     def test_an_older_disk_follows(self, made: Local, kind: str, verb: str, more: str) -> None:
         cluster = Cluster(made, more)

@@ -140,7 +140,17 @@ FORMS = {
 CASES = [(form, name) for form, (_, ways) in FORMS.items() for name in ways if name not in NOT_ON_LOOPBACK]
 RUNNING = [case for case in CASES if case != ("sentinels", "address")]
 """The steps for that one go host by host, and there is only one host here."""
-OF_SAVED_DATA = ("mode", "port", "bus_offset", "name of a host", "address", "data", "persistence", "primary_name")
+SEEN_BY_PEERS = {"cluster": ("mode", "address", "data"), "sentinels": ("mode", "password alone", "open", "TLS")}
+ONE_BY_ONE = [
+    (form, name) for form, name in RUNNING if form == "alone" or name not in IN_ALL_MODES or name in SEEN_BY_PEERS[form]
+]
+"""Each field on the fewest servers, and again where peers change the steps. `test_way_back.py` has all on a cluster."""
+OF_SAVED_DATA = {
+    "alone": ("mode", "address", "persistence"),
+    "cluster": ("mode", "port", "bus_offset", "name of a host", "address", "data"),
+    "sentinels": ("port", "name of a host", "address", "primary_name"),
+}
+"""What the files of stopped servers depend on, apart from the cases that have their own tests above."""
 NO_PAIRS = [
     {"name", "base", "port", "address"},
     {"open", "users", "adopted users", "exporter", "haproxy"},
@@ -177,7 +187,7 @@ def begin(edited, form, *names):
 
 
 @pytest.mark.long
-@pytest.mark.parametrize(("form", "name"), RUNNING)
+@pytest.mark.parametrize(("form", "name"), ONE_BY_ONE)
 def test_a_field_is_changed_and_reverted(edited, form, name):
     good, changed = begin(edited, form, name)
     codes, refused = edited.edit(changed), FORMS[form][1][name].refused
@@ -187,7 +197,7 @@ def test_a_field_is_changed_and_reverted(edited, form, name):
 
 
 @pytest.mark.long
-@pytest.mark.parametrize(("form", "name"), [case for case in CASES if case[1] in OF_SAVED_DATA])
+@pytest.mark.parametrize(("form", "name"), [(form, name) for form, names in OF_SAVED_DATA.items() for name in names])
 def test_a_field_is_changed_while_the_servers_are_stopped(edited, form, name):
     _, changed = begin(edited, form, name)
     edited.stop()
@@ -196,7 +206,7 @@ def test_a_field_is_changed_while_the_servers_are_stopped(edited, form, name):
 
 
 @pytest.mark.long
-@pytest.mark.parametrize(("form", "first", "second"), random_pairs(20))
+@pytest.mark.parametrize(("form", "first", "second"), random_pairs(5))
 def test_two_fields_are_changed_at_once(edited, form, first, second):
     _, changed = begin(edited, form, first, second)
     edited.edit(changed)

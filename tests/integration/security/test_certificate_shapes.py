@@ -49,20 +49,17 @@ class Shape:
     """What the CA renews: leaf, issuer or root."""
 
 
-def long(name: str, shape: Shape) -> object:
-    return pytest.param(shape, id=name, marks=pytest.mark.long)
-
-
 SERVER_AUTH = Shape(sentinels=True, usage="serverAuth", auth_clients="no")
-SHAPES = [
-    pytest.param(Shape(saved="CRLF", renewed="issuer"), id="cluster, chain, CRLF"),
-    long("Sentinels, chain, UTF-16", Shape(sentinels=True, saved="PowerShell", renewed="issuer")),
-    long("cluster, two intermediates, client certificates", Shape(intermediates=2, auth_clients="yes")),
-    long("Sentinels, Redis, client certificates", Shape(sentinels=True, auth_clients="yes", engine="redis")),
-    long("cluster, wildcard", Shape(name="*.cache.example", hostname="here.cache.example")),
-    long("Sentinels, serverAuth", SERVER_AUTH),
-    long("cluster, no intermediate, exported", Shape(intermediates=0, saved="export", renewed="root")),
-]
+SHAPES = {
+    "cluster, wildcard, CRLF": Shape(
+        name="*.cache.example", hostname="here.cache.example", saved="CRLF", renewed="issuer"
+    ),
+    "cluster, two intermediates, client certificates": Shape(intermediates=2, auth_clients="yes"),
+    "cluster, no intermediate, exported": Shape(intermediates=0, saved="export", renewed="root"),
+    "Sentinels, Redis, client certificates": Shape(sentinels=True, auth_clients="yes", engine="redis"),
+    "Sentinels, serverAuth, UTF-16": replace(SERVER_AUTH, saved="PowerShell", renewed="issuer"),
+}
+"""How a file was saved matters only when it is read, so no encoding needs a deployment of its own."""
 
 
 class Site(Local):
@@ -174,7 +171,7 @@ def deployed(directory: Path, shape: Shape) -> Iterator[Site]:
 
 
 @pytest.mark.long
-@pytest.mark.parametrize("shape", SHAPES)
+@pytest.mark.parametrize("shape", SHAPES.values(), ids=list(SHAPES))
 def test_deploy_crash_handover_and_renewal(tmp_path: Path, shape: Shape) -> None:
     with deployed(tmp_path, shape) as site:
         site.assert_served()
