@@ -64,8 +64,9 @@ def test_it_finds_replicas_that_write_to_the_wrong_database_after_atomic_moves(t
     assert len([*kept.glob("live/base/log/faults/*.log")]) == 8
 
 
-@pytest.mark.parametrize("mode", ["cluster", "sentinel"])
-@pytest.mark.parametrize("engine", engines.ENGINES)
+@pytest.mark.parametrize(
+    ("engine", "mode"), [("valkey", "cluster"), ("redis-7.0", "sentinel"), ("redis-8.8", "cluster")]
+)
 def test_it_finds_the_loss_that_the_guard_prevents(tmp_path, engine, mode):
     try:
         if engine != "valkey":

@@ -38,6 +38,8 @@ pytestmark = [pytest.mark.engine, pytest.mark.timeout(900)]
 long = pytest.mark.long
 STATUS, DEPLOY, CLI = "shardwright status .", "shardwright deploy .", "shardwright cli"
 MIB = 1 << 20
+one_engine = pytest.mark.parametrize("single", ["bundled"], indirect=True)
+"""For costly incidents whose signs another test reads from both engines."""
 
 
 class Single:
@@ -127,6 +129,7 @@ def test_a_slow_command_is_a_note_without_its_arguments(single):
 
 
 @long
+@one_engine
 def test_unread_replies_are_named_by_verify_too(single):
     single.limit("noeviction")
     single.client.set("k", "v" * 1000)
@@ -242,6 +245,7 @@ def test_a_real_prometheus_sees_the_causes(single, tmp_path):
 
 
 @long
+@one_engine
 def test_one_client_among_10_000_is_named(single):
     single.client.config_set("maxclients", 12_000, "maxmemory", 1000 * MIB)
     single.client.set("k", "v" * 10_000)
@@ -256,6 +260,7 @@ def test_one_client_among_10_000_is_named(single):
 
 
 @long
+@one_engine
 def test_a_hash_of_40_mb_is_read_whole(single):
     for part in range(100):
         fields = "for n = 1, 1e4 do redis.call('HSET', 'private', ARGV[1] .. ':' .. n, ARGV[2]) end"
@@ -411,6 +416,7 @@ def test_a_missing_right_is_not_checked(single):
 
 
 @long
+@one_engine
 def test_keys_in_a_loop(single):
     single.client.execute_command("DEBUG", "POPULATE", 200_000)
     with benchmark(single.port, "KEYS", "*"):
@@ -428,6 +434,7 @@ def test_fragmentation(single):
 
 
 @long
+@one_engine
 def test_a_huge_key_expires(single):
     single.client.config_set("lazyfree-lazy-expire", "no", "appendonly", "no")
     for part in range(80):

@@ -10,7 +10,7 @@ from pathlib import Path
 
 import pytest
 from click.testing import CliRunner
-from tests.kit.engines.releases import newest_valkey, oldest_redis
+from tests.kit.engines.releases import NAMES, oldest_redis, releases
 from tests.kit.loopback.adopting import KEPT, PASSWORD, VARIABLE, adopt, commands_since, made_by_hand, settled
 from tests.kit.loopback.clusters import Lab, client, fail_over, lab, shape
 from tests.kit.waiting import wait_for
@@ -138,7 +138,7 @@ def test_a_cluster_made_by_redis_cli_is_adopted_without_changes(
         assert_nothing_to_do(made, tmp_path)
 
 
-@newest_valkey
+@releases(NAMES[0], long=NAMES[1:])  # each has its own directives
 def test_a_cluster_whose_primaries_failed_over_is_adopted_as_it_is(tmp_path: Path, binary: Path) -> None:
     with lab(tmp_path / "s", binary=binary, settings=KEPT) as made:
         made_by_hand(made, follows="120")

@@ -88,7 +88,7 @@ def evened(made: Lab) -> int:
 
 
 @pytest.mark.long
-@each_release
+@releases("redis-7.0", "redis-8.8", "valkey-8.1")  # Valkey forgets votes since 8.1
 def test_a_former_primary_becomes_primary_again_only_with_new_votes(tmp_path: Path, binary: Path) -> None:
     """Redis counts the votes of its last election: for some milliseconds it takes writes that are lost."""
     with lab(tmp_path, 7, binary=binary, topology=layout) as made:

@@ -14,7 +14,7 @@ from pathlib import Path
 
 import pytest
 from redis import ResponseError
-from tests.kit.engines.releases import each_release, oldest_redis, releases
+from tests.kit.engines.releases import releases
 from tests.kit.failures.oom_killer import kill_for_memory
 from tests.kit.loopback.crash_cluster import EVERYSEC, PASSWORD, SNAPSHOTS, Cluster, alive, cluster, text
 from tests.kit.loopback.servers import bundled_binary
@@ -83,7 +83,7 @@ def test_what_a_slow_disk_held_back_is_not_lost(tmp_path: Path, binary: Path) ->
         assert made.lost() == 0
 
 
-@oldest_redis
+@releases("redis-7.0", long=("valkey-8.1", "redis-8.8"))  # they differ in what they know of open slots
 @pytest.mark.parametrize("killed", [0, 1], ids=["source", "target"])
 def test_a_crash_at_one_end_of_a_half_moved_slot_loses_no_key(tmp_path: Path, binary: Path, killed: int) -> None:
     """On Redis, the new primary does not know that the slot is open, and a target without its source refuses clients."""
@@ -97,7 +97,7 @@ def test_a_crash_at_one_end_of_a_half_moved_slot_loses_no_key(tmp_path: Path, bi
 
 
 @pytest.mark.long
-@each_release
+@releases("redis-7.0", "valkey-8.1", "redis-8.8")
 def test_a_crash_of_a_new_primary_during_its_first_slot_loses_no_key(tmp_path: Path, binary: Path) -> None:
     """It owns no slot yet, but it has keys. It has two replicas: on Redis, one of them still follows it afterwards."""
     with cluster(tmp_path / "host", binary, SNAPSHOTS) as made:

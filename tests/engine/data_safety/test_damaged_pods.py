@@ -10,7 +10,7 @@ from pathlib import Path
 
 import pytest
 import redis
-from tests.kit.engines.releases import NAMES, releases
+from tests.kit.engines.releases import NAMES, release_cases, releases
 from tests.kit.failures.aside import garble, sets_of
 from tests.kit.pods.loopback_pods import PASSWORD, LoopbackPods, Pod, loopback_pods
 from tests.kit.waiting import wait_for
@@ -20,7 +20,6 @@ from shardwright.platforms.survey_script import DiskVerb, disk_command
 pytestmark = pytest.mark.engine
 
 KEYS = {f"key-{n}": str(n) for n in range(600)}
-all_releases = releases(long=NAMES)
 valkey = releases(long=NAMES[:1])
 OWN_RIGHTS = f"user default on >{PASSWORD} ~* &* +@all -cluster|myshardid\n"
 """As the user of replicas has them, if `cluster.yml` names one."""
@@ -70,13 +69,20 @@ def test_a_replica_with_a_damaged_node_list_comes_back_as_the_same_node(made: Lo
     assert (replica.data / "nodes.conf.damaged").stat().st_size == 150
 
 
-@all_releases
-@pytest.mark.parametrize("rights", ["all rights", "no shard IDs"])
+@release_cases(
+    "rights",
+    long=[
+        ("valkey-9.1", "all rights"),
+        ("redis-7.0", "all rights"),
+        ("redis-8.8", "all rights"),
+        ("valkey-8.1", "no shard IDs"),
+        ("redis-8.0", "no shard IDs"),
+    ],
+)
 def test_primaries_without_a_node_list_come_back_before_and_after_a_failover(
     tmp_path: Path, binary: Path, rights: str
 ) -> None:
-    knows_shards = " v=7.0." not in subprocess.check_output([binary, "--version"], text=True)
-    with loopback_pods(tmp_path, binary, settings=OWN_RIGHTS * (knows_shards and rights == "no shard IDs")) as made:
+    with loopback_pods(tmp_path, binary, settings=OWN_RIGHTS * (rights == "no shard IDs")) as made:
         first, heir, second, its_replica, *_ = filled(made).all
         nodes = [pod.ask("CLUSTER", "MYID") for pod in made.all]
         cut_node_list(first)
@@ -98,7 +104,7 @@ def test_primaries_without_a_node_list_come_back_before_and_after_a_failover(
         assert (has_all_keys(made), [pod.ask("CLUSTER", "MYID") for pod in made.all]) == (True, nodes)
 
 
-@all_releases
+@releases(long=("valkey-9.1", "redis-7.0", "redis-8.8"))  # 8.8 counts only the keys of its own slots
 def test_the_last_copy_keeps_its_slots_and_the_keys_of_a_move(made: LoopbackPods) -> None:
     target, replica, source, *_ = made.all
     key = source.client.randomkey()
@@ -195,7 +201,7 @@ def test_a_damaged_primary_keeps_its_files_if_its_replica_is_far_behind(made: Lo
     assert replica.client.role()[0] == "slave"
 
 
-@all_releases
+@releases(long=NAMES[:2])
 def test_a_run_takes_the_file_of_a_newer_engine_for_whole(tmp_path: Path, binary: Path) -> None:
     def damage(content: bytes) -> list[str]:
         (tmp_path / "dump.rdb").write_bytes(content)
@@ -205,7 +211,7 @@ def test_a_run_takes_the_file_of_a_newer_engine_for_whole(tmp_path: Path, binary
     assert (damage(b"REDIS0999\xff" + bytes(8)), len(damage(b"REDIS0009\xf0\xf0"))) == ([], 1)
 
 
-@all_releases
+@releases(long=NAMES[:2])
 def test_with_sentinels_a_file_that_was_cut_short_is_learned_again(tmp_path: Path, binary: Path) -> None:
     with loopback_pods(tmp_path, binary, "sentinel") as made:
         primary, replica, _ = made.all

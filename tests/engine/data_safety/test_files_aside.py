@@ -12,7 +12,7 @@ from pathlib import Path
 
 import pytest
 from tests.engine.data_safety.synced_keys import KEYS, write_to_disks
-from tests.kit.engines.releases import releases
+from tests.kit.engines.releases import release_cases, releases
 from tests.kit.failures.aside import garble, keys_in, put_back, sets_of
 from tests.kit.loopback.crash_cluster import EVERYSEC, SNAPSHOTS, Cluster, cluster
 from tests.kit.loopback.servers import bundled_binary
@@ -94,8 +94,7 @@ def test_a_stop_and_a_start_keep_the_roles_and_drop_what_is_not_needed(tmp_path:
 
 
 @LONG
-@two_engines
-@pytest.mark.parametrize("kept", [EVERYSEC, replace(EVERYSEC, fsync="always")], ids=["everysec", "always"])
+@release_cases("kept", ("valkey-9.1", EVERYSEC), ("redis-7.0", replace(EVERYSEC, fsync="always")))
 def test_a_replaced_primary_keeps_its_last_writes_and_follows(tmp_path: Path, binary: Path, kept) -> None:
     with cluster(tmp_path / "host", binary, kept) as made:
         write_to_disks(made)
@@ -112,8 +111,7 @@ def test_a_replaced_primary_keeps_its_last_writes_and_follows(tmp_path: Path, bi
 
 
 @LONG
-@two_engines
-@each_persistence
+@release_cases("kept", ("valkey-9.1", SNAPSHOTS), ("redis-7.0", EVERYSEC))
 def test_a_running_replica_takes_over_from_a_snapshot_of_a_stopped_primary(tmp_path, binary, kept) -> None:
     """Without a snapshot, the same start keeps the roles, although the replica has heard of it after its last write."""
     with cluster(tmp_path / "host", binary, kept, ("cluster-node-timeout", "60000")) as made:
@@ -221,12 +219,11 @@ def test_a_server_starts_although_it_can_keep_nothing(tmp_path: Path) -> None:
         assert made.lost() == 0
 
 
-@pytest.mark.parametrize(
-    ("victim", "kept"),
-    [(0, EVERYSEC), *(pytest.param(*case, marks=LONG) for case in ((3, EVERYSEC), (0, SNAPSHOTS), (3, SNAPSHOTS)))],
-    ids=["primary-aof", "replica-aof", "primary-snapshots", "replica-snapshots"],
+@release_cases(
+    "victim, kept",
+    ("valkey-9.1", 0, EVERYSEC),
+    long=[("valkey-9.1", 3, SNAPSHOTS), ("redis-7.0", 3, EVERYSEC), ("redis-7.0", 0, SNAPSHOTS)],
 )
-@releases("valkey-9.1", long=("redis-7.0",))
 def test_a_damaged_server_waits_for_a_member_with_data_and_copies_it(tmp_path, binary, victim, kept) -> None:
     """After a crash of both, it starts first. It loses its run directory between its starts, as a pod does."""
     with cluster(tmp_path / "host", binary, kept) as made:

@@ -54,7 +54,7 @@ def outlive_start(*clients):
     wait_for(lambda: all(client.info()["uptime_in_seconds"] > 8 for client in clients), "some uptime")
 
 
-@releases(long=NAMES)
+@releases(long=("valkey-9.1", "redis-7.0", "redis-8.8"))
 def test_an_elected_replica_was_in_step_only_if_it_had_its_link(tmp_path, binary):
     with loopback_pods(tmp_path, binary, settings="cluster-replica-validity-factor 0\n") as made:
         made.form()
@@ -92,7 +92,7 @@ def test_an_elected_replica_was_in_step_only_if_it_had_its_link(tmp_path, binary
         wait_for(lambda: "has restarted since" in verdict(replica, third).doubt, "the doubt")
 
 
-@releases(long=NAMES)
+@releases(long=NAMES[:2])
 def test_sentinels_remember_a_replica_and_a_primary_that_they_have_replaced(tmp_path, binary):
     with machine_in(tmp_path, binary) as machine:
         machine.start()

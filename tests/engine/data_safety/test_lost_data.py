@@ -11,7 +11,7 @@ from pathlib import Path
 
 import pytest
 import redis
-from tests.kit.engines.releases import each_release, newest_valkey, oldest_redis, releases
+from tests.kit.engines.releases import both_engines, newest_valkey, oldest_redis, release_cases, releases
 from tests.kit.loopback.crash_cluster import EVERYSEC, SNAPSHOTS, Cluster, cluster
 from tests.kit.loopback.servers import bundled_binary
 from tests.kit.waiting import wait_for
@@ -49,8 +49,12 @@ def is_released(made: Cluster, number: int) -> bool:
     return [settings[name] for name in names] == ["0", "no", "yes"] and users_of(made, number) == ["default"]
 
 
-@pytest.mark.parametrize("kept", [EVERYSEC, pytest.param(SNAPSHOTS, marks=pytest.mark.long)], ids=["aof", "snapshots"])
-@each_release
+@release_cases(
+    "kept",
+    ("valkey-9.1", EVERYSEC),
+    ("redis-7.0", EVERYSEC),
+    long=[("valkey-8.1", SNAPSHOTS), ("redis-8.0", SNAPSHOTS), ("redis-8.8", EVERYSEC)],
+)
 def test_after_all_were_killed_a_primary_without_files_follows_its_replica(tmp_path: Path, binary: Path, kept) -> None:
     with cluster(tmp_path / "host", binary, kept) as made:
         fill(made)
@@ -64,7 +68,7 @@ def test_after_all_were_killed_a_primary_without_files_follows_its_replica(tmp_p
         assert keys_of(made, 0) == KEYS
 
 
-@each_release
+@both_engines
 def test_an_empty_primary_waits_for_a_replica_that_still_loads_its_data(tmp_path: Path, binary: Path) -> None:
     with cluster(tmp_path / "host", binary, EVERYSEC, ("key-load-delay", "1000")) as made:
         made.write(0, 4000)  # 4 s to load; meanwhile the replica answers, and calls itself a primary
@@ -158,8 +162,12 @@ def guards_frozen(root: Path) -> Iterator[None]:
         yield
 
 
-@releases("valkey-9.1", long=("redis-7.0", "redis-8.8"))
-@pytest.mark.parametrize("primary", ["restarts", "stays away"])
+@release_cases(
+    "primary",
+    ("valkey-9.1", "restarts"),
+    ("valkey-9.1", "stays away"),
+    long=[("redis-7.0", "restarts"), ("redis-8.8", "stays away")],
+)
 def test_a_replica_is_released_if_its_primary_crashes_right_after_the_copy(tmp_path, binary, primary) -> None:
     """The guard never sees the link while it is up."""
     with cluster(tmp_path / "host", binary, SNAPSHOTS) as made:

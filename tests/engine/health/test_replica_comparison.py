@@ -11,7 +11,7 @@ import pytest
 import redis
 from redis.crc import key_slot
 from tests.kit.conditions.huge_keys import KINDS, MB, add_elements, growing_at_most
-from tests.kit.engines.releases import each_release, newest_valkey, release_or_skip
+from tests.kit.engines.releases import NAMES, both_engines, each_release, newest_valkey, release_or_skip, releases
 from tests.kit.hints.advice import advised
 from tests.kit.loopback.clusters import client as made_client
 from tests.kit.loopback.clusters import lab, port_of
@@ -114,7 +114,7 @@ def short_second_look(monkeypatch):
     monkeypatch.setattr(compare_replicas, "SECOND_LOOK", 0.0)
 
 
-@newest_valkey
+@releases(NAMES[0], long=NAMES[1:])  # each has its own encodings
 def test_each_kind_of_difference_is_named(tmp_path, binary):
     with pair_of(tmp_path, binary, binary) as pair:
         pair.replica.pfcount("visitors")
@@ -152,7 +152,7 @@ def test_huge_elements_are_compared_in_pieces_or_reported_as_not_compared(tmp_pa
 
 
 @pytest.mark.long
-@each_release
+@both_engines
 def test_no_shape_of_a_key_makes_a_comparison_take_much_memory(tmp_path, binary):
     with pair_of(tmp_path, binary, binary) as pair:
         for kind in KINDS:
@@ -166,7 +166,7 @@ def test_no_shape_of_a_key_makes_a_comparison_take_much_memory(tmp_path, binary)
 
 
 @pytest.mark.long
-@each_release
+@both_engines
 def test_huge_names_and_wide_stream_entries_take_little_memory(tmp_path, binary):
     with pair_of(tmp_path, binary, binary) as pair:
         pair.primary.flushall()

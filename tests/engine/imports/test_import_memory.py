@@ -4,8 +4,8 @@ from contextlib import closing
 
 import pytest
 import redis
-from tests.kit.conditions.huge_keys import KINDS, MB, add_elements, growing_at_most
-from tests.kit.engines.releases import newest_valkey
+from tests.kit.conditions.huge_keys import MB, add_elements, growing_at_most
+from tests.kit.engines.releases import newest_valkey, release_cases
 from tests.kit.loopback.servers import LocalAddresses, Servers
 from tests.kit.ports import block
 
@@ -33,8 +33,19 @@ def rows_of(source):
     return [row for batch in source.rows(0, None, PAGE_BYTES, DUMP_BYTES) for row in batch]
 
 
-@newest_valkey
-@pytest.mark.parametrize("kind", [KINDS[0], *(pytest.param(kind, marks=pytest.mark.long) for kind in KINDS[1:])])
+@release_cases(
+    "kind",
+    ("valkey-9.1", "list"),
+    long=[
+        ("valkey-9.1", "set"),
+        ("valkey-8.1", "hash"),
+        ("redis-7.0", "zset"),
+        ("redis-7.0", "hash"),
+        ("redis-7.0", "stream"),
+        ("redis-8.0", "set"),
+        ("redis-8.8", "stream"),
+    ],
+)
 def test_huge_elements_among_small_ones_come_in_small_pages(server, kind):
     client, source = server
     add_elements(client, "huge", kind, [100] * 600 + [500_000] * 80 + [100] * 100)

@@ -10,7 +10,7 @@ import pytest
 import redis
 from tests.kit.backups.commands import PASSWORD, Site, backed_up, fill_in
 from tests.kit.backups.lost_shards import lose, restore
-from tests.kit.engines.releases import each_release, releases
+from tests.kit.engines.releases import each_release, release_cases, releases
 from tests.kit.loopback.clusters import client, lab, nodes_of
 from tests.kit.traffic.stale_readers import stale_readers
 from tests.kit.waiting import wait_for
@@ -70,8 +70,14 @@ def test_two_lost_shards_come_back_together(tmp_path: Path, binary: Path) -> Non
 
 
 @pytest.mark.long
-@each_release
-@pytest.mark.parametrize("phase", ["give up lost shards", "assign slots"])
+@release_cases(
+    "phase",
+    ("redis-7.0", "give up lost shards"),
+    ("valkey-8.1", "give up lost shards"),
+    ("redis-8.8", "give up lost shards"),
+    ("valkey-9.1", "assign slots"),
+    ("redis-8.8", "assign slots"),
+)
 def test_a_new_primary_restarts_with_all_keys(
     tmp_path: Path, binary: Path, phase: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:

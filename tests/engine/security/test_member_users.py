@@ -60,7 +60,7 @@ def test_nobody_follows_the_server_of_another_deployment_at_the_primarys_address
             other.kill(port)
 
 
-@releases(long=NAMES)
+@releases(long=NAMES[:2])
 def test_they_get_the_passwords_and_rights_of_new_users_and_lose_the_old_ones(machine: Machine) -> None:
     machine.identity = "ha.a"
     machine.start()

@@ -7,7 +7,7 @@ import time
 from pathlib import Path
 
 import pytest
-from tests.kit.engines.releases import each_release
+from tests.kit.engines.releases import releases
 from tests.kit.failures.transports import Death
 from tests.kit.loopback.encrypted import BOTH, PLAIN, TLS, encrypted
 from tests.kit.projects.certificates import Authority
@@ -16,7 +16,7 @@ pytestmark = pytest.mark.engine
 
 
 @pytest.mark.long
-@each_release
+@releases("valkey-9.1", "redis-7.0", "redis-8.8")  # since 7.2, nodes announce both ports
 def test_clients_notice_no_change_to_tls_and_back(tmp_path: Path, binary: Path) -> None:
     """Those without TLS work until their port closes, and those with TLS from the first deploy on."""
     with encrypted(tmp_path, binary) as cluster:

@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 import redis
-from tests.kit.engines.releases import newest_valkey, oldest_redis, releases
+from tests.kit.engines.releases import NAMES, newest_valkey, oldest_redis, releases
 from tests.kit.loopback.clusters import Lab, codes, fail_over, found, lab
 from tests.kit.loopback.users import ADMIN, FIRST, NEW, REPL, SHOP, at, context, deploy, everyone, user
 from tests.kit.projects.environments import logs_in
@@ -117,7 +117,7 @@ def test_each_user_gets_another_password_without_a_refused_login(tmp_path: Path,
                 assert logs_in("127.0.0.1", port, f"{NEW} {name}", name)
 
 
-@newest_valkey
+@releases(NAMES[0], long=NAMES[1:])  # replicas of each send other commands
 def test_default_is_limited_without_breaking_the_links_of_replicas(tmp_path: Path, binary: Path) -> None:
     """They logged in as `default`."""
     with lab(tmp_path, binary=binary, password=FIRST) as made:

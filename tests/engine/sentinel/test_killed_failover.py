@@ -13,7 +13,7 @@ import pytest
 import redis
 from redis.backoff import NoBackoff
 from redis.retry import Retry
-from tests.kit.engines.releases import releases
+from tests.kit.engines.releases import release_cases, releases
 from tests.kit.fake_cluster.transport import Killed
 from tests.kit.loopback.sentinels import machine_in
 from tests.kit.loopback.servers import bundled_binary
@@ -160,8 +160,7 @@ def test_the_sentinels_finish_the_failover_of_a_killed_run(tmp_path, binary):
 
 
 @pytest.mark.long
-@releases("valkey-9.1", "redis-7.0")
-@pytest.mark.parametrize("more", ["", OWN_USER], ids=["default-user", "own-user"])
+@release_cases("more", ("valkey-9.1", ""), ("redis-7.0", OWN_USER))
 def test_a_kill_after_any_effect_loses_no_write(tmp_path, binary, more):
     def kill_after(number):
         return kill_and_judge(tmp_path / str(number), binary, Fault(lambda effects: len(effects) > number), more)
@@ -250,8 +249,7 @@ def test_clients_keep_their_channels_on_a_server_that_refuses_greetings(tmp_path
 
 
 @pytest.mark.long
-@releases("valkey-9.1", "redis-7.0")
-@pytest.mark.parametrize(("selector", "pause"), [("(~own:* +get)", 25_000), ("(&* +publish)", 600_000)])
+@release_cases("selector, pause", ("valkey-9.1", "(~own:* +get)", 25000), ("redis-7.0", "(&* +publish)", 600000))
 def test_a_selector_stays_and_the_pause_is_long_if_it_allows_greetings(tmp_path, binary, selector, pause):
     with serving(tmp_path, binary) as (machine, writer):
         for port in machine.ports:

@@ -11,7 +11,7 @@ from pathlib import Path
 
 import pytest
 from tests.engine.sentinel.forming import assert_whole, form
-from tests.kit.engines.releases import releases
+from tests.kit.engines.releases import release_cases, releases
 from tests.kit.fake_cluster.transport import Killed
 from tests.kit.loopback.sentinels import FAILOVER_LIMIT, NEXT, PASSWORD, Machine, machine_in
 from tests.kit.ports import block
@@ -287,8 +287,13 @@ def test_three_killed_deploys_are_finished(tmp_path: Path, binary: Path) -> None
 
 @pytest.mark.long
 @pytest.mark.timeout(1500)
-@both
-@pytest.mark.parametrize("prepare", [hold_a_key, let_primary_leave, change_password])
+@release_cases(
+    "prepare",
+    ("valkey-9.1", hold_a_key),
+    ("valkey-9.1", let_primary_leave),
+    ("redis-7.0", let_primary_leave),
+    ("redis-7.0", change_password),
+)
 def test_a_deploy_that_is_killed_before_or_after_any_effect_is_finished(
     prepare: Callable[[Machine], None], tmp_path: Path, binary: Path
 ) -> None:

@@ -216,7 +216,7 @@ def test_a_monitor_is_found_on_a_server_with_many_clients(machine: Machine, monk
 
 @pytest.mark.long
 @pytest.mark.timeout(300)
-@each_release
+@releases("valkey-9.1", "redis-7.0", "redis-8.8")
 def test_restarted_sentinels_fail_over_with_their_own_user(machine: Machine) -> None:
     give_users(machine)
     for port in machine.sentinel_ports:

@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 import redis
 from redis.crc import key_slot
-from tests.kit.engines.releases import releases
+from tests.kit.engines.releases import release_cases, releases
 from tests.kit.failures.transports import Wrapping
 from tests.kit.loopback.clusters import Lab, assert_kept, fill, nodes_of, port_of
 from tests.kit.loopback.promotions import promote_newest
@@ -75,8 +75,9 @@ def replace_by_an_empty_one(made: Lab, dead: Server) -> None:
 
 
 @pytest.mark.long
-@by_key
-@pytest.mark.parametrize("end", ["source", "target"])
+@release_cases(
+    "end", ("redis-7.0", "source"), ("valkey-8.1", "source"), ("valkey-8.1", "target"), ("redis-8.8", "target")
+)
 def test_clients_find_all_keys_when_the_run_reports_the_silent_node(tmp_path: Path, binary: Path, end: str) -> None:
     with formed(tmp_path, 6, binary=binary, timeout=SHORT) as made:
         pairs = fill(made, 3000)

@@ -11,7 +11,7 @@ from pathlib import Path
 import pytest
 import redis
 from tests.kit.conditions.full_shards import CACHE, evicted, fill_cache, fill_store, share_in_use, value_of
-from tests.kit.engines.releases import releases
+from tests.kit.engines.releases import release_cases, releases
 from tests.kit.loopback.clusters import Lab, client, lab
 from tests.kit.loopback.slot_moves import deploy_and_check, slots_by_port, wanted
 from tests.kit.simulation.refusals import refused
@@ -41,9 +41,8 @@ def keys_of(made: Lab) -> set[str]:
     return {key for primary in primaries(made) for key in primary.keys("*")}
 
 
-@releases("valkey-9.1", long=("redis-7.0", "redis-8.8"))
+@release_cases("replicas", ("valkey-9.1", 0), long=[("valkey-9.1", 1), ("redis-7.0", 1), ("redis-8.8", 1)])
 @pytest.mark.usefixtures("short_ban")
-@pytest.mark.parametrize("replicas", [0, pytest.param(1, marks=pytest.mark.long)])
 def test_a_full_cache_grows_and_shrinks_only_with_consent(tmp_path: Path, binary: Path, replicas: int) -> None:
     with four_shards(tmp_path, binary, CACHE, replicas) as made:
         old = primaries(made)
@@ -89,8 +88,8 @@ def test_a_cache_takes_more_than_its_whole_limit(tmp_path: Path, binary: Path) -
 
 
 @pytest.mark.long
-@releases("valkey-9.1", "redis-7.0")
-@pytest.mark.parametrize("policy", ["noeviction", "volatile-lru"])
+@release_cases("policy", ("valkey-9.1", "noeviction"), ("redis-7.0", "volatile-lru"))
+@pytest.mark.usefixtures("short_ban")
 def test_a_full_store_grows_and_shrinks_with_a_higher_limit(tmp_path: Path, binary: Path, policy: str) -> None:
     with four_shards(tmp_path, binary, {"maxmemory": "32mb", "maxmemory-policy": policy}, 0) as made:
         for primary in primaries(made):

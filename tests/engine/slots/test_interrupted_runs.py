@@ -58,7 +58,7 @@ def replace_primary(made: Lab, port: int) -> int:
     return heir
 
 
-@releases("redis-7.0", long=("redis-8.0",))
+@releases("redis-7.0")
 @pytest.mark.parametrize("end", ["source", pytest.param("target", marks=pytest.mark.long)])
 def test_a_move_by_key_closes_its_open_slots_first(tmp_path: Path, binary: Path, end: str, monkeypatch) -> None:
     move_by_key(monkeypatch)

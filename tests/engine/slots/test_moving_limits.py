@@ -11,7 +11,7 @@ from pathlib import Path
 
 import pytest
 import redis
-from tests.kit.engines.releases import oldest_redis, releases
+from tests.kit.engines.releases import NAMES, releases
 from tests.kit.failures.transports import Watching
 from tests.kit.loopback.clusters import assert_kept, fail_over, fill, nodes_of
 from tests.kit.loopback.servers import Server
@@ -136,7 +136,7 @@ def test_a_move_continues_after_a_failover_of_source_or_target(tmp_path: Path, b
         assert not made.converge().changed
 
 
-@oldest_redis
+@releases(NAMES[1], long=(NAMES[0], *NAMES[2:]))  # each hands slots over in its own way
 def test_a_failover_of_the_source_in_the_moment_of_handing_over_loses_nothing(tmp_path: Path, binary: Path) -> None:
     """Its successor and the target take its slots at once: Redis leaves it without slots then, and drops what it held."""
     with formed(tmp_path, 6, binary=binary) as made:

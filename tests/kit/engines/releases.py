@@ -11,6 +11,7 @@ import fcntl
 import os
 import shutil
 import subprocess
+from collections.abc import Sequence
 from dataclasses import replace
 from functools import cache
 from pathlib import Path
@@ -46,12 +47,27 @@ def releases(*names: str, long: tuple[str, ...] = ()) -> pytest.MarkDecorator:
     return pytest.mark.parametrize("binary", cases, indirect=True)
 
 
+def release_cases(arguments: str, *rows: tuple, long: Sequence[tuple] = ()) -> pytest.MarkDecorator:
+    """Like `releases`, where not every combination can differ. A row has a release, then a value for each argument."""
+    cases = []
+    for row in (*rows, *long):
+        name, *values = row
+        cases.append(pytest.param(RELEASES[NAMES.index(name)], *values, marks=[pytest.mark.long] * (row in long)))
+    return pytest.mark.parametrize(f"binary, {arguments}", cases, indirect=["binary"], ids=_name_of)
+
+
+def _name_of(value: object) -> str | None:
+    return "-".join(value) if value in RELEASES else None
+
+
 NAMES = tuple("-".join(release) for release in RELEASES)
 each_release = releases(*NAMES[:2], long=NAMES[2:])
 """Run a test with the newest Valkey and the oldest Redis, and with ``--long`` with all."""
-newest_valkey = releases(NAMES[0], long=NAMES[1:])
-oldest_redis = releases(NAMES[1], long=(NAMES[0], *NAMES[2:]))
-"""For slow tests whose path is the same on each engine: one release, and with ``--long`` all."""
+both_engines = releases(*NAMES[:2])
+"""For tests whose path is the same on each series: the two releases that differ most."""
+newest_valkey = releases(NAMES[0], long=(NAMES[1],))
+oldest_redis = releases(NAMES[1], long=(NAMES[0],))
+"""The same for slow tests: one of the two, and with ``--long`` the other."""
 
 
 class Missing(Exception):

@@ -192,9 +192,9 @@ class Cluster:
         stop, taken = threading.Event(), dict[str, str]()
 
         def write() -> None:
-            while not stop.is_set():
+            while not stop.wait(0.002):
                 with suppress(redis.RedisError, RedisClusterException), self.everywhere() as client:
-                    while not stop.is_set():
+                    while not stop.wait(0.002):
                         key = f"{{a{len(taken) % 3}}}:w{len(taken)}"
                         client.set(key, "x")
                         taken[key] = "x"

@@ -25,6 +25,8 @@ from redis.backoff import NoBackoff
 from redis.retry import Retry
 
 ROOT = Path(__file__).resolve().parents[3]
+PAUSE = 0.002
+"""Seconds between two logins. Without it, each of these clients takes a whole processor."""
 
 
 @dataclass
@@ -89,6 +91,7 @@ def main(ports: list[int]) -> None:
         finally:
             one.close()
         number += 1
+        time.sleep(PAUSE)
     print(json.dumps(vars(told)))
 
 
