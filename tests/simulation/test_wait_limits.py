@@ -85,3 +85,12 @@ def test_a_server_that_drops_tls_clients_does_not_get_the_time_for_a_start(dropp
     state = await_views(topology, RunContext(Closing(cluster, silence), cluster.clock, cluster.prober()))
     assert list(state.silences.values()) == [silence]
     assert cluster.clock.now() - began == pytest.approx(seconds, abs=3)
+
+
+def test_the_time_to_answer_counts_from_the_end_of_a_slow_start():
+    topology = laid_out([Seat(f"h{n}:6379", f"h{n}") for n in range(3)], 0)
+    cluster = servers_for(topology)
+    transport = Closing(cluster, Silence(topology.nodes[0], "refused", "nothing listens on that port"))
+    started = cluster.clock.now() + 100
+    await_views(topology, RunContext(transport, cluster.clock, is_starting=lambda: cluster.clock.now() < started))
+    assert 50 <= cluster.clock.now() - started <= 63

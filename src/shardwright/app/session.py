@@ -256,6 +256,7 @@ class Session:
                 keys=self.keys,
                 large_keys=self.large_keys,
                 guarded=self._is_guarded,
+                is_starting=self.platform.is_starting,
             )
 
     @property

@@ -19,6 +19,7 @@ from shardwright.modes.replication.key_watch import KeyWatch
 from shardwright.modes.security.control.password_rotation import Rotation
 from shardwright.ports import BusProber, Clock, RequireLock, Supervisor, Transport, no_lock
 from shardwright.spec.model import Security
+from shardwright.waiting import WORK_PAUSE, Wait
 
 if TYPE_CHECKING:
     from shardwright.modes.replication.control.large_keys import LargeKey
@@ -55,6 +56,7 @@ class RunContext:
         large_keys: what the search before a move has found on each source. A run plans several times, but searches once.
         after_phase: see `PhaseFrame`.
         guarded: whether guards are known to have started all servers. They undo some settings that a killed run leaves.
+        is_starting: see `Platform.is_starting`.
     """
 
     transport: Transport
@@ -80,6 +82,7 @@ class RunContext:
     large_keys: dict[Seat, list[LargeKey]] = field(default_factory=dict, repr=False)
     after_phase: Callable[[Phase], object] | None = None
     guarded: bool = True
+    is_starting: Callable[[], bool] = bool
 
     @property
     def restarts(self) -> bool:
@@ -90,6 +93,11 @@ class RunContext:
     def frame(self) -> PhaseFrame:
         """The frame in which this run carries out a phase."""
         return PhaseFrame(self.require_lock, self.progress, self.record, self.after_phase)
+
+    def extend_while_starting(self, wait: Wait) -> None:
+        """Let the limit of a wait for silent servers count from the end of their start."""
+        if wait.waited >= WORK_PAUSE and self.is_starting():
+            wait.extend()
 
     def encryption_phases(self, seats: Sequence[Seat]) -> tuple[Phase, ...]:
         """The phases of `change_encryption`."""

@@ -60,6 +60,9 @@ class Platform(Protocol):
         With `wait`, the platform gets time to notice servers that have just become healthy.
         """
 
+    def is_starting(self) -> bool:
+        """Whether servers that this run has started are still on their way to listen. It is true for a limited time."""
+
     def silence_causes(self, names: Collection[str]) -> list[Finding]:
         """Why the servers with these names do not answer, for those whose place can tell."""
 

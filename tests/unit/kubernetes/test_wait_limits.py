@@ -18,7 +18,7 @@ from shardwright.modes.replication.recovery_phases import Consents, Survey
 from shardwright.modes.replication.recovery_plan import plan_recovery
 from shardwright.modes.replication.survey import ShardSurvey, member_at
 from shardwright.platforms.kubernetes.control.pods.readiness import Readiness
-from shardwright.platforms.kubernetes.control.pods.watch_pods import PodWait, read_pods
+from shardwright.platforms.kubernetes.control.pods.watch_pods import FirstStarts, PodWait, read_pods
 from shardwright.platforms.kubernetes.control.rollout.try_modules import _await_result
 from shardwright.platforms.kubernetes.control.storage.disk_pods import DiskPods, end_disk_pods
 from shardwright.platforms.kubernetes.control.storage.volumes import GONE_LIMIT, release_set
@@ -71,6 +71,19 @@ def test_a_pod_that_never_runs_ends_the_wait_with_the_verb_to_repeat(verb):
     with pytest.raises(ApplyError, match=f"1 of 1 pods do not run(?s:.*)then {verb} again"):
         PodWait(api, api.clock, "cache", no_progress).until_running(["one-0"], verb=verb)
     api.assert_looked(until=300, first_pause=0.1, longest_pause=2)
+
+
+@pytest.mark.parametrize(
+    ("seconds", "change", "is_starting"),
+    [(299, {}, True), (301, {}, False), (1, {"started": True}, False), (1, {"containerID": "second"}, False)],
+)
+def test_a_new_pod_starts_until_it_answers_or_crashes_or_its_time_is_over(seconds, change, is_starting):
+    server = {"containerID": "first", "state": {"running": {}}}
+    api = FrozenApi("Pod", Pod=[pending("one-0") | {"status": {"containerStatuses": [server]}}])
+    starts = FirstStarts(api, api.clock, "cache", ["one-0"])
+    api.clock.sleep(seconds)
+    server.update(change)
+    assert starts.go_on() == is_starting
 
 
 def test_a_template_that_is_never_processed_is_named():

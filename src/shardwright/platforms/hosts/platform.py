@@ -85,6 +85,10 @@ class HostsPlatform:
     def unreached_data(self) -> None:
         """None: only the user knows whether a host that does not answer still has its data."""
 
+    def is_starting(self) -> bool:
+        """No: only Kubernetes tells that."""
+        return False
+
     def with_old_certificate_files(self) -> Collection[str]:
         """None: a deploy replaces the files of running servers."""
         return ()

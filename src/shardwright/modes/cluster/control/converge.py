@@ -267,6 +267,8 @@ def await_views(topology: Topology, context: RunContext, *, keeps_data: bool = T
         if not detail or (not keeps_data and not state.silences and held_above_copy(state)):
             break
         wait.limit = _answer_limit(state, context)
+        if state.silences:
+            context.extend_while_starting(wait)
         work.seats = [*state.silences, *(seat for seat, view in state.views.items() if view.loading)]
         wait.tell(detail, len(state.nodes), len({*topology.nodes, *state.nodes}))
     return state

@@ -264,4 +264,6 @@ def _wait(
             break
         wait.tell(detail)
         work.seats = workers(state)
+        if state.silences:
+            context.extend_while_starting(wait)
     return state, detail

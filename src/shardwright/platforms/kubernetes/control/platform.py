@@ -57,7 +57,7 @@ from shardwright.platforms.kubernetes.control.pods.stale_containers import (
     stale_containers,
     stopped_sidecars,
 )
-from shardwright.platforms.kubernetes.control.pods.watch_pods import PodWait, read_pods, read_revisions
+from shardwright.platforms.kubernetes.control.pods.watch_pods import FirstStarts, PodWait, read_pods, read_revisions
 from shardwright.platforms.kubernetes.control.records.key_record import read_key_record, record_name, write_key_record
 from shardwright.platforms.kubernetes.control.records.lease import LeaseLock
 from shardwright.platforms.kubernetes.control.records.reconciler_status import has_release, reconciler_findings
@@ -239,6 +239,7 @@ class KubernetesPlatform:
     _volumes: tuple[Finding, ...] = ()
     _untried: tuple[Finding, ...] = ()
     _coming: dict[str, str] = field(default_factory=dict)
+    _first_starts: FirstStarts | None = None
     _awaited: Sequence[str] = ()
     _refreshed: dict[str, str] = field(default_factory=dict)
 
@@ -266,6 +267,10 @@ class KubernetesPlatform:
     def prober(self) -> BusProber | None:
         """None: shardwright does not run probes inside pods."""
         return None
+
+    def is_starting(self) -> bool:
+        """See `Platform.is_starting`."""
+        return self._first_starts is not None and self._first_starts.go_on()
 
     def with_old_certificate_files(self) -> Collection[str]:
         """The pods that mount another Secret than `cluster.yml` names."""
@@ -785,6 +790,8 @@ class KubernetesPlatform:
             self.wait.until_running([*growing], but=growing)
         has_members = bool(rollout.claims) or any(pod.empty_dir for pod in rollout.pods.values())
         self._await_living(rollout.names, checked=has_members)
+        if new := [name for name in self._living(rollout.names) if name not in rollout.pods]:
+            self._first_starts = FirstStarts(self.api, self.clock, self.spec.name, new)
         if not rollout.claims and not all(map(has_new_volume, read_claims(self.api, self.spec).values())):
             self.wait.until_running(self._living(rollout.names), checked=True)
         try:

@@ -85,6 +85,22 @@ class _Refusals:
         return bool(versions - old) or self._clock.now() - began > OBSERVED_LIMIT
 
 
+class FirstStarts:
+    """Follows new pods from the moment when they run. On a slow node or volume, their servers listen minutes later."""
+
+    def __init__(self, api: Api, clock: Clock, cluster: str, names: Collection[str]) -> None:
+        self._api, self._clock, self._cluster = api, clock, cluster
+        self._end = clock.now() + LIMIT
+        self._containers = {pod.starting for pod in self._starting() if pod.name in names}
+
+    def go_on(self) -> bool:
+        """Whether one of them has yet to answer a probe. A container that has crashed since was not just slow."""
+        return self._clock.now() < self._end and any(pod.starting in self._containers for pod in self._starting())
+
+    def _starting(self) -> list[PodState]:
+        return [pod for pod in read_pods(self._api, self._cluster).values() if pod.starting]
+
+
 class PodWait:
     """Waits for the pods of one cluster.
 
