@@ -16,6 +16,7 @@ from tests.kit import clients
 from tests.kit.engines import modules, releases
 from tests.kit.lab import Lab, LabError, Unavailable, disk, guest, root, rpms
 from tests.kit.lab.added_layers import PREINSTALLED, STAND_IN, STAND_IN_DNF5
+from tests.kit.lab.guest_kernel import fastest_kernel
 from tests.kit.monitoring.grafana_schema import grafana_schema
 from tests.kit.pods import official_images
 
@@ -39,6 +40,7 @@ def needs(long: bool) -> Iterator[tuple[str, Callable[[], object]]]:
     yield "User-Mode Linux", guest.install_guest_tools
     yield "an NFS server", guest.install_nfs_server
     if long:
+        yield "a faster User-Mode Linux", fastest_kernel
         yield "busybox with musl", official_images.musl_busybox
 
 

@@ -17,7 +17,7 @@ from tests.kit.kubernetes import KubernetesCluster, KubernetesLab, worker
 from tests.kit.kubernetes.guest_node import ON_GUEST, GuestNode, guest_node
 from tests.kit.kubernetes.nfs_provisioner import PROVISIONER, provision
 from tests.kit.lab.guest import NfsServer
-from tests.kit.lab.guest_kernel import guest_kernel
+from tests.kit.lab.guest_kernel import fastest_kernel
 from tests.kit.pods.deployment import Pods, import_engine, lost_writes, pods_of
 from tests.kit.pods.helm import Release, needs_helm
 from tests.kit.pods.official_images import import_stand_in
@@ -41,6 +41,7 @@ class Site:
     node: GuestNode
     nfs: NfsServer
     image: str
+    space: str
 
     @contextmanager
     def namespace(self, space: str, directory: Path) -> Iterator[Pods]:
@@ -57,8 +58,18 @@ class Site:
             yield pods
             # A namespace with pods would stay for half of their grace period.
             self.lab.kubectl(f"--namespace={space}", "delete", "statefulsets,pods", "--all", timeout=300)
-        left = (f"namespace/{space}", f"clusterrolebinding/{space}", *(f"pv/{space}-{name}" for name in NAMES))
-        self.lab.kubectl("delete", "--ignore-not-found", *left, timeout=300)
+        self.clear()
+
+    def clear(self) -> None:
+        """Delete the namespace, its volumes and their classes. The next export has the same address and path."""
+        self.lab.kubectl(f"--namespace={self.space}", "delete", "pods", "--all", "--force", "--grace-period=0")
+        names = self.lab.kubectl("get", "ns,storageclass,clusterrole,clusterrolebinding", "--output=name").split()
+        left = [name for name in names if self.space in name]
+        for volume in json.loads(self.lab.kubectl("get", "pv", "--output=json"))["items"]:
+            if self.space in json.dumps(volume):
+                left.append(f"pv/{volume['metadata']['name']}")
+        if left:
+            self.lab.kubectl("delete", "--ignore-not-found", *left, timeout=600)
 
     def logged(self) -> str:
         """All append-only files on the export."""
@@ -74,7 +85,9 @@ def site(kubernetes: KubernetesCluster, tmp_path: Path) -> Iterator[Site]:
         node.guest.share(tmp_path)
         worker.import_image(node, tmp_path / "valkey.tar")
         subprocess.run(["install", "-d", "-o", "999", "-g", "999", "-m", "0770", *NAMES], cwd=nfs.directory, check=True)
-        yield Site(lab, node, nfs, image)
+        made = Site(lab, node, nfs, image, f"nfs-{os.urandom(2).hex()}")
+        yield made
+        made.clear()
 
 
 def deploy(pods: Pods) -> None:
@@ -83,7 +96,7 @@ def deploy(pods: Pods) -> None:
 
 
 def test_data_on_nfs_outlives_its_pods_and_all_objects_of_kubernetes(site: Site, tmp_path: Path) -> None:
-    space = f"nfs-{os.urandom(2).hex()}"
+    space = site.space
     with site.namespace(space, tmp_path) as pods:
         deploy(pods)
         mounts = [line.split() for line in site.node.exec("grep", " nfs4 ", "/proc/mounts").stdout.splitlines()]
@@ -108,7 +121,7 @@ def test_data_on_nfs_outlives_its_pods_and_all_objects_of_kubernetes(site: Site,
 @pytest.mark.parametrize("mode", ["cluster", "sentinel"])
 def test_helm_installs_on_nfs(site: Site, tool_image: str, tmp_path: Path, mode: str) -> None:
     """A cluster gets volumes of `storage.nfs`. Sentinels get those of a class that an administrator has made."""
-    space = f"nfs-{os.urandom(2).hex()}"
+    space = site.space
     storage, changes = f"nfs: {{server: {site.nfs.address}, path: /export}}", [("engine:", "replicas: 0\nengine:")]
     if mode == "sentinel":
         storage, changes = f"storageClassName: {space}", [(MODE[0], "mode: sentinel\nsentinel: {down_after: 30}")]
@@ -131,21 +144,16 @@ def test_helm_installs_on_nfs(site: Site, tool_image: str, tmp_path: Path, mode:
         client.close()
         wait_for(lambda: all(value in site.logged() for value in KEYS.values()), limit=100)
         release.uninstall()
-        pods.kubectl("delete", "statefulsets", "--all")
-        pods.kubectl("delete", "pods", "--all", "--force", "--grace-period=0")
-    site.lab.kubectl("wait", "--for=delete", f"namespace/{space}", "--timeout=290s", timeout=300)
-    left = [name for name in site.lab.kubectl("get", "pv,storageclass", "--output=name").split() if space in name]
-    site.lab.kubectl("delete", *left, timeout=300)
 
 
 @needs_helm
 def test_a_cluster_on_the_dynamic_class_waits_for_its_nfs_server(site: Site, tool_image: str, tmp_path: Path) -> None:
     """As in the official images, the working directory of this one is on the volume."""
-    if not guest_kernel().is_fast:
+    if not fastest_kernel().is_fast:
         pytest.skip("this User-Mode Linux is too slow for the probes of pods")
     image = import_stand_in(site.lab, tmp_path, "debian")
     worker.import_image(site.node, tmp_path / "debian.tar")
-    space = f"nfs-{os.urandom(2).hex()}"
+    space = site.space
     storage = f"provisioner: {PROVISIONER}, parameters: {{server: {site.nfs.address}, share: /export}}"
     with pods_of(site.lab, tmp_path, image, space) as pods:
         pods.write(
@@ -182,11 +190,7 @@ def test_a_cluster_on_the_dynamic_class_waits_for_its_nfs_server(site: Site, too
         print(f"{len(writes.acknowledged)} writes, longest gap {writes.gap:.0f} s", release.troubles())
         assert (status["phase"] in ("Degraded", "Failed"), "waits for its disk" in status["down"]) == (True, True)
         assert (code, "[storage-silent]" in output, "NetworkPolicy" in f"{status}{output}") == (1, True, False)
-        volumes = pods.kubectl("get", "pvc", "--output=jsonpath={..volumeName}").split()
         release.uninstall()
-        pods.kubectl("delete", "statefulsets", "--all")
-        pods.kubectl("delete", "pods", "--all", "--force", "--grace-period=0")
-    site.lab.kubectl("delete", "--wait=false", f"storageclass/{space}-cache", *(f"pv/{name}" for name in volumes))
 
 
 def nfs_class(name: str, server: str) -> str:

@@ -17,7 +17,7 @@ from tests.kit.kubernetes.lab import KubernetesLab
 from tests.kit.kubernetes.node import Node, filled
 from tests.kit.lab.common import LabError, run
 from tests.kit.lab.guest import Guest
-from tests.kit.lab.guest_kernel import guest_kernel
+from tests.kit.lab.guest_kernel import fastest_kernel
 
 NUMBER = 9
 ON_GUEST = f"  nodeSelector: {{kubernetes.io/hostname: n{NUMBER}}}\n  tolerations: [{{key: guest, operator: Exists}}]\n"
@@ -35,6 +35,7 @@ class GuestNode(Node):
         self.gateway, self._stack = f"{self.network.prefix}.0.1", stack
         self.guest = Guest(self.home, self.network, NUMBER, self.home / "disk")
         self.guest.memory = "2G"
+        self.guest.program = fastest_kernel()
 
     def boot(self) -> None:
         """Start the kernel, with an empty disk."""
@@ -69,7 +70,7 @@ def guest_node(lab: KubernetesLab) -> Iterator[GuestNode]:
     with ExitStack() as stack:
         node = GuestNode(lab, stack)
         stack.callback(lab.kubectl, "delete", "node", node.name, "--ignore-not-found")
-        if not guest_kernel().is_fast:
+        if not fastest_kernel().is_fast:
             lab.kubectl("apply", "-f", "-", stdin=filled("guest-probes.yaml", {}))
         worker.start_containerd(node)
         route = ("route", "replace", node.network.pods_of(NUMBER), "via", node.address)

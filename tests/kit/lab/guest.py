@@ -18,7 +18,7 @@ from pathlib import Path
 from typing import Protocol
 
 from tests.kit.lab.common import LabError, Unavailable, install_missing, run, wait_for
-from tests.kit.lab.guest_kernel import guest_kernel
+from tests.kit.lab.guest_kernel import GuestKernel, guest_kernel
 from tests.kit.lab.lab import LabHost
 
 TOOLS = {"modprobe": "kmod", "mount.nfs": "nfs-common"}
@@ -105,7 +105,9 @@ def install_nfs_server() -> None:
 
 
 @contextmanager
-def user_mode_linux(home: Path, network: Network, number: int, words: str) -> Iterator[subprocess.Popen[bytes]]:
+def user_mode_linux(
+    program: GuestKernel, home: Path, network: Network, number: int, words: str
+) -> Iterator[subprocess.Popen[bytes]]:
     """Run a kernel with these words on its command line, connected to the lab's network as host `number`.
 
     It gets one CPU: each system call of a guest switches between two processes, which is slow across CPUs.
@@ -117,7 +119,7 @@ def user_mode_linux(home: Path, network: Network, number: int, words: str) -> It
     words = f"umid={port} {net} {words} con=null con0=null,fd:1 console=tty0 quiet"
     with (home / "console.log").open("wb") as log:
         kernel = subprocess.Popen(
-            ["taskset", "-c", str(cpus[number % len(cpus)]), *guest_kernel().command, *words.split()],
+            ["taskset", "-c", str(cpus[number % len(cpus)]), *program.command, *words.split()],
             stdin=subprocess.DEVNULL,
             stdout=log,
             stderr=log,
@@ -153,7 +155,7 @@ def own_kernel(host: LabHost, *packages: str, before_init: str = "") -> Iterator
     run("cp", "-aT", guest_kernel().modules, machine.merged / "usr/lib/modules")
     run("mkfs.ext4", "-q", "-d", machine.merged, disk, "4G", timeout=300)
     words = f"mem={Guest.memory} ubd0={disk} root=/dev/ubda rw init=/init"
-    with user_mode_linux(machine.home, machine.network, machine.number, words):
+    with user_mode_linux(guest_kernel(), machine.home, machine.network, machine.number, words):
         wait_for(lambda: not host.ssh("true", check=False).returncode, 300, f"sshd; see {machine.home}/console.log", 1)
         yield
 
@@ -162,6 +164,7 @@ class Guest:
     """A guest in a lab's network. Use it as a context manager: at its end, nothing is left of it."""
 
     memory = "768M"
+    program: GuestKernel | None = None
 
     def __init__(self, home: Path, network: Network, number: int, disk: Path | None = None) -> None:
         """`disk` is an image that the guest sees as /dev/ubda."""
@@ -175,7 +178,8 @@ class Guest:
         jobs, init = self.home / "jobs", self.home / "init"
         jobs.mkdir(parents=True)
         values = {"jobs": str(jobs), "name": f"h{self.number}", "address": self.address}
-        values["modules"] = str(guest_kernel().modules)
+        program = self.program or guest_kernel()
+        values["modules"] = str(program.modules)
         text = INIT
         for name, value in values.items():
             text = text.replace(f"{{{name}}}", value)
@@ -186,7 +190,7 @@ class Guest:
         )
         with ExitStack() as stack:
             stack.callback(shutil.rmtree, jobs)
-            self._kernel = stack.enter_context(user_mode_linux(self.home, self.network, self.number, words))
+            self._kernel = stack.enter_context(user_mode_linux(program, self.home, self.network, self.number, words))
             self.exec("true", timeout=120)
             self._end = stack.pop_all()
         return self

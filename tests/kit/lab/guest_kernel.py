@@ -56,6 +56,19 @@ def guest_kernel() -> GuestKernel:
     installed = GuestKernel(Path("/"))
     if WRONG_PROCESSOR not in _trial_boot(installed):
         return installed
+    return _newer_kernel()
+
+
+@cache
+def fastest_kernel() -> GuestKernel:
+    """The newer kernel, if the archive has it. Only that one runs the probes of pods in time."""
+    try:
+        return _newer_kernel()
+    except Unavailable:
+        return guest_kernel()
+
+
+def _newer_kernel() -> GuestKernel:
     root = cache_dir() / f"user-mode-linux-{NEWER_SUITE}"
     with locked(cache_dir() / "user-mode-linux.lock"):
         if not root.exists():

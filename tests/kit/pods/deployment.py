@@ -92,7 +92,7 @@ class Pods:
     def run(self, *words: str) -> tuple[int, str]:
         """Run a shardwright command. Returns its exit code and output."""
         process = self.start(*words)
-        said, _ = process.communicate(timeout=200)
+        said, _ = process.communicate(timeout=600)
         assert CANARY not in said
         return process.returncode, said
 
@@ -102,7 +102,7 @@ class Pods:
         own = {"PATH": programs, "KUBECONFIG": "deployer.kubeconfig", "SHARDWRIGHT_PASSWORD": CANARY}
         words = ["sh", "-c", f"({line}) 2>&1 </dev/null"]
         done = subprocess.run(
-            words, cwd=self.directory, env={**os.environ, **own}, capture_output=True, text=True, timeout=300
+            words, cwd=self.directory, env={**os.environ, **own}, capture_output=True, text=True, timeout=600
         )
         return done.returncode, done.stdout
 
