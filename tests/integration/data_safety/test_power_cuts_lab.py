@@ -48,7 +48,7 @@ def test_all_synced_writes_are_served_after_a_power_cut(lab, tmp_path, name):
 
 
 @pytest.mark.long
-@pytest.mark.parametrize("name", CASES)
+@pytest.mark.parametrize("name", ["stale-replica", "zeros", "dead-host", "dead-replica"])  # each problem once
 def test_the_judge_finds_the_faults_of_0_4_0(lab, tmp_path, name):
     """Whether a cut harms a file is a matter of chance, so it searches."""
     try:

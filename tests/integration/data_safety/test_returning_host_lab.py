@@ -13,15 +13,15 @@ from tests.kit.hints.typed_lines import prints, succeeds
 pytestmark = [pytest.mark.lab, pytest.mark.timeout(1500)]
 
 HISTORIES = (
-    History("cluster", "password expiry setting"),
     History("sentinel", "password users", "no-handover"),
-    History("cluster", "users setting", second="cut-off"),
+    History("cluster", "users expiry setting", second="cut-off"),
     History("sentinel", "password expiry", second="crashes-before", forgets=False, replicas=2),
     History("cluster", "password users", second="outage", forgets=False),
     History("cluster", "ca", "no-handover", aof=False),
     History("sentinel", "password setting", "shutdown", "crashes-after", replicas=2, of_replica=True, ansible=True),
     History("sentinel", "users expiry", second="outage", replicas=2, aof=False),
 )
+"""A crash without a second failure is in the test of the leaked password."""
 
 
 @pytest.mark.long

@@ -47,16 +47,15 @@ def test_switch_and_back_then_lose_the_link_and_come_back(lab, tmp_path, mode):
         assert "nothing was changed" in sites.succeed("deploy")
 
 
+# Each mode meets each engine, and a far site that runs or boots. In the test above, that site fails over.
 @pytest.mark.parametrize(
     ("layout", "far_site"),
     [
         (Layout(), "runs"),
         long(Layout(engine="redis-7.0", zones="aaccbb"), "fails-over"),
         long(Layout(engine="valkey-8.0", primary_zone="a"), "boots-early"),
-        long(Layout(primary_zone="a"), "boots-late"),
         long(Layout("sentinel", "aab", "a"), "boots-early"),
-        long(Layout("sentinel", "aab", "b"), "runs"),
-        long(Layout("sentinel", "aaccbb", engine="redis-7.0"), "fails-over"),
+        long(Layout("sentinel", "aab", "b", engine="redis-7.0"), "runs"),
         long(Layout("sentinel", "aabb", "a", engine="valkey-8.0"), "boots-late"),
     ],
     ids=str,

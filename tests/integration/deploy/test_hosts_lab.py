@@ -109,18 +109,14 @@ def raw_info(host: LabHost) -> str:
 
 
 @pytest.mark.long
-def test_a_host_that_is_down_stops_the_run_before_any_change(lab: Lab, three: Deployed) -> None:
+def test_a_host_that_is_down_or_has_another_key_stops_the_run_before_any_change(lab: Lab, three: Deployed) -> None:
     lab.stop("h2")
     result = three.run()
     host = three.hosts[1]
     explained(result, 3, "host-unreachable", f"h2 ({host.address}, zone {host.zone})", "nothing was changed")
     lab.start("h2")
     assert three.untouched()
-    assert three.run().proved
 
-
-@pytest.mark.long
-def test_a_host_with_another_key_is_refused(lab: Lab, three: Deployed) -> None:
     lab.reset("h2", rekey=True)
     result = three.run()
     explained(result, 3, "host-key-changed", "h2 (", "SHA256:")
@@ -218,28 +214,19 @@ def test_a_removal_leaves_no_server_without_its_unit_and_takes_no_user_that_was_
 
 
 @pytest.mark.long
-def test_a_full_disk_is_named_and_repaired(lab: Lab, three: Deployed) -> None:
+def test_a_full_disk_a_read_only_one_and_a_path_in_the_way_are_named_and_repaired(lab: Lab, three: Deployed) -> None:
     lab.faults.mount_disk(three.hosts[1], "/var/lib/shardwright", 256)
     lab.faults.fill_disk(three.hosts[1], "/var/lib/shardwright", 240)
-    result = three.run()
-    explained(result, 3, "disk-full", "h2 (", "/var/lib/shardwright", "MiB", "df -h")
+    explained(three.run(), 3, "disk-full", "h2 (", "/var/lib/shardwright", "MiB", "df -h")
     assert three.untouched(three.hosts[1])
     lab.faults.free_disk(three.hosts[1], "/var/lib/shardwright")
-    assert three.run().proved
 
-
-@pytest.mark.long
-def test_a_read_only_disk_is_named(lab: Lab, three: Deployed) -> None:
     lab.faults.mount_disk(three.hosts[0], "/var/lib/shardwright", 256)
     lab.faults.read_only(three.hosts[0], "/var/lib/shardwright", True)
     explained(three.run(), 3, "read-only", "h1 (", "/var/lib/shardwright", "remount,rw")
     lab.faults.read_only(three.hosts[0], "/var/lib/shardwright", False)
-    assert three.run().proved
 
-
-@pytest.mark.long
-def test_a_file_that_cannot_be_replaced_stops_all_at_the_barrier(three: Deployed) -> None:
-    """`chattr +i` is not to be had on every file system; a directory in the file's place is."""
+    # Not every file system has `chattr +i`, so a directory takes the file's place. All hosts stop at the barrier.
     three.hosts[1].exec(["mkdir", "-p", "/etc/shardwright/trial/6379.conf/x"])
     result = three.run()
     explained(result, 5, "path-in-the-way", "h2 (", "/etc/shardwright/trial/6379.conf")

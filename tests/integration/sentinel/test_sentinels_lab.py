@@ -137,7 +137,7 @@ def test_a_crashed_primary_starts_only_after_the_sentinels_have_replaced_it(lab:
 
 
 @pytest.mark.long
-@pytest.mark.parametrize("how", ["stop", "restart", "reboot"])
+@pytest.mark.parametrize("how", ["restart", "reboot"])  # a stop is the first half of a restart
 def test_a_primary_hands_over_before_a_planned_stop(lab: Lab, made: Deployment, how: str) -> None:
     """No Sentinel misses the primary in time, so only a handover can replace it."""
     old = made.primary()
@@ -274,13 +274,13 @@ def test_a_sentinel_that_is_cut_off_causes_no_failover_and_no_loss(lab: Lab, mad
 
 
 @pytest.mark.long
-@pytest.mark.parametrize("kind", ["host", "zone"])
-def test_a_drill_cuts_off_the_primary_with_its_sentinel(made: Deployment, kind: str) -> None:
+def test_a_drill_cuts_off_the_primary_with_its_sentinel(made: Deployment) -> None:
+    """Each zone has one host here, so the drill of a host would make the same cut."""
     old = made.primary()
     assert old is not None
     old.exec(["sh", "-c", "command -v iptables || apt-get install -y iptables"])
     epoch = client(old.address, 26379).sentinel_master("cache")["config-epoch"]
-    done = made.run("drill", "--data", "confirm_drill=trial", "--data", f"drill={kind}", timeout=280)
+    done = made.run("drill", "--data", "confirm_drill=trial", "--data", "drill=zone", timeout=280)
     assert is_proved(done), done
     assert made.primary() == old
     assert client(old.address, 26379).sentinel_master("cache")["config-epoch"] >= epoch + 2

@@ -97,9 +97,9 @@ def on_all(work: Callable[[LabHost], object], hosts: Iterable[LabHost]) -> None:
 
 def install(host: LabHost, *packages: str) -> None:
     """Install Debian's packages, which start their services."""
-    host.exec(
-        f"apt-get -q update && DEBIAN_FRONTEND=noninteractive apt-get -qy install {' '.join(packages)}", timeout=400
-    )
+    command = f"apt-get -qy -o Dir::Cache::srcpkgcache= install {' '.join(packages)}"
+    # The host's lists do, unless the mirror has replaced a package since the lab was built.
+    host.exec(f"{command} || (apt-get -q update && {command})", timeout=400)
 
 
 def write(host: LabHost, path: str, text: str, owner: str = "root") -> None:

@@ -238,7 +238,7 @@ class Machine:
                 if (self.home / "pid").exists() and self.supervisor() is None:
                     raise LabError(f"{self.name}: systemd-nspawn ended at once: {self.console()}")
                 return False
-            state = self.exec(["systemctl", "is-system-running"], check=False).stdout.strip()
+            state = self.exec(["systemctl", "is-system-running", "--wait"], check=False).stdout.strip()
             if state == "degraded":
                 failed = self.exec(["systemctl", "--failed", "--plain", "--no-legend"], check=False).stdout
                 raise LabError(f"{self.name}: came up degraded: {failed.strip()}")
