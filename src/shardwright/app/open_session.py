@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
-from contextlib import ExitStack, contextmanager
+from contextlib import contextmanager
 from dataclasses import replace
 from functools import partial
 
@@ -12,7 +12,7 @@ from shardwright.app.front_end import FrontEnd
 from shardwright.app.member_identity import ask_servers, commonest, identified, needs_identity
 from shardwright.app.request import Request
 from shardwright.app.session import NewSession, Session
-from shardwright.app.verbs import Lock, Login, Verb, verb_of
+from shardwright.app.verbs import Lock, Login, verb_of
 from shardwright.model.hazard_kind import HazardKind
 from shardwright.model.progress import ProgressEvent
 from shardwright.model.run import Command
@@ -50,54 +50,55 @@ def open_session(environment: Environment, request: Request, front_end: FrontEnd
             hosts.session.installed = hosts
             yield hosts.session
     elif lock or verb.supervises or verb.checks_hosts or environment.spec.transport is Transport.SSH:
-        from shardwright.app.hosts.hosts_over_ssh import servers_platform
+        with _open_over_ssh(environment, request, front_end, lock=lock) as session:
+            yield session
+    else:
+        yield new_session(_completed_by_servers(environment, request, new_session, HostsPlatform()), HostsPlatform())
 
-        environment = _with_identity(_with_memory(environment, verb, new_session, logs_in=True), request, new_session)
-        with servers_platform(
+
+@contextmanager
+def _open_over_ssh(environment: Environment, request: Request, front_end: FrontEnd, *, lock: bool) -> Iterator[Session]:
+    """Provide a session without a site. The questions that come first share their logins with the run."""
+    from shardwright.app.hosts.hosts_over_ssh import open_connections, servers_platform, through_hosts
+    from shardwright.platforms.hosts.control.unreachable_hosts import OneLoginTry
+
+    spec, verb, new_session = environment.spec, verb_of(request), partial(session_of, request, front_end)
+    with open_connections(spec.hosts) as connections:
+        logins = OneLoginTry(connections)
+        if spec.memory_share and verb.compares_settings:
+            from shardwright.app.hosts.memory_share import measured_on_hosts
+            from shardwright.platforms.hosts.control.host_shell import HostShell
+
+            environment = measured_on_hosts(environment, spec.hosts, HostShell(logins))
+        bare_platform = HostsPlatform(connect=through_hosts(spec, logins))
+        environment = _completed_by_servers(environment, request, new_session, bare_platform)
+        platform = servers_platform(
             environment,
+            logins,
             lock=lock,
             restart=verb.supervises,
             checks_hosts=verb.checks_hosts,
             say=front_end.warn,
             progress=front_end.progress,
             down=lambda: session.down,
-        ) as platform:
-            session: Session = new_session(environment, platform)
-            yield session
-    else:
-        environment = _with_identity(_with_memory(environment, verb, new_session, logs_in=False), request, new_session)
-        yield new_session(environment, HostsPlatform())
+        )
+        session: Session = new_session(environment, platform)
+        yield session
 
 
-def _with_identity(environment: Environment, request: Request, new_session: NewSession) -> Environment:
-    """The environment with the identity that most of its servers use, for a run that reads no files."""
-    spec, connect = environment.spec, None
+def _completed_by_servers(
+    environment: Environment, request: Request, new_session: NewSession, platform: Platform
+) -> Environment:
+    """The environment with the memory and the identity that its servers report, for a run that reads no files."""
+    spec = environment.spec
+    if spec.memory_share and verb_of(request).compares_settings:
+        from shardwright.app.hosts.memory_share import measured_by_servers
+
+        environment = measured_by_servers(new_session(environment, platform))
     if not needs_identity(spec, request.command):
         return environment
-    with ExitStack() as opened:
-        if spec.transport is Transport.SSH:
-            from shardwright.app.hosts.hosts_over_ssh import open_connections, through_hosts
-
-            connect = through_hosts(spec, opened.enter_context(open_connections(spec.hosts)))
-        session = new_session(environment, HostsPlatform(connect=connect))
-        return identified(session, commonest(ask_servers(session, spec.hosts)))
-
-
-def _with_memory(environment: Environment, verb: Verb, new_session: NewSession, *, logs_in: bool) -> Environment:
-    """The environment with the bytes of a share of memory, for a run that has no site to measure them."""
-    spec = environment.spec
-    if not spec.memory_share or not verb.compares_settings:
-        return environment
-    from shardwright.app.hosts.hosts_over_ssh import open_connections, through_hosts
-    from shardwright.app.hosts.memory_share import measured_by_servers, measured_on_hosts
-    from shardwright.platforms.hosts.control.host_shell import HostShell
-    from shardwright.platforms.hosts.control.unreachable_hosts import OneLoginTry
-
-    with open_connections(spec.hosts) as connections:
-        logins = OneLoginTry(connections)
-        if logs_in:
-            environment = measured_on_hosts(environment, spec.hosts, HostShell(logins))
-        return measured_by_servers(new_session(environment, HostsPlatform(connect=through_hosts(spec, logins))))
+    session = new_session(environment, platform)
+    return identified(session, commonest(ask_servers(session, spec.hosts)))
 
 
 def _with_implied_consents(environment: Environment, request: Request) -> Request:

@@ -44,6 +44,10 @@ def sudo_calls(host: LabHost) -> int:
     return int(said.strip() or 0)
 
 
+def ssh_logins(host: LabHost) -> int:
+    return host.exec("journalctl --sync && journalctl -q -t sshd -o cat").stdout.count("Accepted publickey")
+
+
 @pytest.mark.parametrize("name", [pytest.param(n, marks=[pytest.mark.long] * (n != "bundled")) for n in ENGINES])
 def test_each_engine_from_bare_hosts(lab: Lab, tmp_path: Path, name: str) -> None:
     engine, more, version = ENGINES[name]
@@ -79,6 +83,12 @@ def test_each_engine_from_bare_hosts(lab: Lab, tmp_path: Path, name: str) -> Non
     assert second.changed_nothing, second
     calls = [sudo_calls(host) - was for host, was in zip(cluster.hosts, before, strict=True)]
     assert max(calls) <= 6, calls
+
+    if more == "transport: ssh":
+        logins = ssh_logins(cluster.hosts[0])
+        status = cluster.shardwright("status", ".")
+        assert status.code == 0, status
+        assert ssh_logins(cluster.hosts[0]) == logins + 1
 
     cluster.hosts[0].exec(["systemctl", "stop", "shardwright-trial@6379"])
     passwords = "password: {env: NEXT_PASSWORD}, retired: {env: SHARDWRIGHT_PASSWORD}"

@@ -19,7 +19,6 @@ from shardwright.platforms.hosts.control.connections import Connections
 from shardwright.platforms.hosts.control.lock import ClusterLock
 from shardwright.platforms.hosts.control.lock_scope import folder_key
 from shardwright.platforms.hosts.control.ssh_connections import SshConnections
-from shardwright.platforms.hosts.control.unreachable_hosts import OneLoginTry
 from shardwright.platforms.hosts.platform import HostsPlatform
 from shardwright.platforms.hosts.script_errors import subject
 from shardwright.platforms.hosts.state.host_findings import HostSummary, LeftOut
@@ -37,9 +36,9 @@ Say = Callable[[str], object]
 UNSEEN = LeftOut("this run", "to see why: ssh HOST sudo true. The servers themselves were verified")
 
 
-@contextmanager
 def servers_platform(
     environment: Environment,
+    connections: Connections,
     *,
     lock: bool,
     restart: bool,
@@ -47,11 +46,12 @@ def servers_platform(
     say: Say,
     progress: Progress = no_progress,
     down: Callable[[], Collection[Seat]] = tuple,
-) -> Iterator[HostsPlatform]:
-    """Open the platform for a run that only works on servers. Uses ssh only if something needs it.
+) -> HostsPlatform:
+    """The platform for a run that only works on servers. Uses ssh only if something needs it.
 
     Args:
         environment: the environment of the hosts.
+        connections: the logins of the run.
         lock: whether the run takes the cluster's lock.
         restart: whether the run may restart servers.
         checks_hosts: whether the run also checks the hosts, if it can log in there.
@@ -61,14 +61,10 @@ def servers_platform(
     """
     spec, told = environment.spec, cache(partial(_judge, environment)) if checks_hosts else tuple
     if spec.transport is Transport.SSH or restart or lock:
-        with open_connections(spec.hosts) as connections:
-            platform = _platform(
-                OneLoginTry(connections), environment, down, lock=lock, restart=restart, say=say, progress=progress
-            )
-            yield replace(platform, told=told, limited=UNSEEN)
-    else:
-        guards = partial(_try_guards, environment) if checks_hosts else None
-        yield HostsPlatform(told=told, limited=UNSEEN, guards=guards)
+        platform = _platform(connections, environment, down, lock=lock, restart=restart, say=say, progress=progress)
+        return replace(platform, told=told, limited=UNSEEN)
+    guards = partial(_try_guards, environment) if checks_hosts else None
+    return HostsPlatform(told=told, limited=UNSEEN, guards=guards)
 
 
 def _try_guards(environment: Environment, seats: Collection[Seat]) -> tuple[Finding, ...]:
