@@ -33,7 +33,7 @@ def needs(long: bool) -> Iterator[tuple[str, Callable[[], object]]]:
     if reason := Lab.available():
         yield "test hosts", partial(pytest.skip, reason)
         return
-    for suite in ("bookworm", PREINSTALLED, STAND_IN, *[STAND_IN_DNF5] * long):
+    for suite in ("bookworm", PREINSTALLED, STAND_IN, *[STAND_IN_DNF5, "trixie"] * long):
         yield f"hosts with {suite}", partial(root.ensure_layers, suite)
     yield "disks with XFS", partial(disk.require_file_system, "xfs")
     yield "tools for RPMs", rpms.install_rpm_tools
