@@ -16,7 +16,7 @@ from tests.kit.lab import Lab
 from tests.kit.ports import block
 from tests.kit.processes import kill_working_in, working_in
 from tests.kit.projects import ways_back
-from tests.kit.projects.edits import provide
+from tests.kit.projects.edits import provide, run_in_process
 from tests.kit.projects.environments import Environment, Result
 from tests.kit.projects.ways_back import PASSWORDS, Fields, Way
 from tests.kit.waiting import wait_for
@@ -51,12 +51,13 @@ class Deployment(Environment):
 
     def deploy(self, step: Fields) -> Result:
         self.edit(step)
-        return self.run("cluster", *ALLOWED, timeout=600)
+        done = run_in_process(self.directory, "deploy", ".", *ALLOWED)
+        return Result(done.exit_code, done.stdout, done.stderr)
 
     def kill_half_way(self, step: Fields) -> None:
         """Kill a deploy once the hosts have their files: at the first step on the servers, or at its end."""
         self.edit(step)
-        with self.start("cluster", *ALLOWED) as run:
+        with self.start_shardwright("deploy", ".", *ALLOWED) as run:
             assert run.stderr is not None
             phases = (line for line in run.stderr if re.match(r"\[ *[\d.]+ s\] [a-z]", line))  # those of hosts: A-Z
             next(line for line in phases if "password" not in line)
@@ -172,6 +173,7 @@ class Here:
             self.end()
             named = base | {"name": f"back-{self.first_port}"}  # each process has a lock of its own
             self.deployment = Deployment(self.directories.mktemp("here"), named, self.first_port)
+            (self.deployment.directory / "inventory.py").unlink()  # only the hosts of the lab go through pyinfra
             provide(self.deployment.directory)
             self.deployment.begin(way.good)
         self.back_at = None
@@ -212,6 +214,10 @@ class OnHosts(Deployment):
         fields: dict[str, object] = {f"hosts.{n}.address": host.address for n, host in enumerate(self.hosts)}
         fields["ssh"] = {"user": one.ssh_user, "key": str(one.ssh_key), "known_hosts": str(one.known_hosts)}
         super().__init__(directory, ways_back.document(ways_back.THREE_HOSTS, fields), 7000)
+
+    def deploy(self, step: Fields) -> Result:
+        self.edit(step)
+        return self.run("cluster", *ALLOWED, timeout=600)
 
     def hosts_say(self) -> Iterator[str]:
         places = "$(find /etc /opt /var/lib /var/log /run -maxdepth 4 -name '*shardwright*' -prune) /mnt"

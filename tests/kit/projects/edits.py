@@ -18,7 +18,7 @@ from pathlib import Path
 from typing import Any
 
 import redis
-from click.testing import CliRunner
+from click.testing import CliRunner, Result
 from redis.backoff import NoBackoff
 from redis.retry import Retry
 from tests.kit.engines.modules import build_module
@@ -53,6 +53,14 @@ def provide(here: Path) -> None:
         authority.leaf(f"{place.name}/here", "127.0.0.1")
 
 
+def run_in_process(directory: Path, *words: str) -> Result:
+    """Run shardwright with the passwords of the ways, without the cost of starting Python."""
+    assert not (directory / "inventory.py").exists(), "a deploy would replace this process with pyinfra"
+    variables = {f"PASSWORD_{name}": password for name, password in PASSWORDS.items()}
+    with chdir(directory):
+        return CliRunner().invoke(main, words, env=variables | {"CI": None}, catch_exceptions=False)
+
+
 def reasons(printed: str) -> set[str]:
     """The codes of the errors in the output of a run, and the hazards that they name."""
     codes = re.findall(r"(?m)^(?:ERROR |- )\[([a-z][a-z-]+)\] ", printed)
@@ -77,11 +85,7 @@ class Edited:
         (self.directory / "cluster.yml").write_text(text.replace("HERE", str(self.directory)))
 
     def types(self, line: str) -> tuple[int, str]:
-        variables = {f"PASSWORD_{name}": password for name, password in PASSWORDS.items()}
-        with chdir(self.directory):
-            result = CliRunner().invoke(
-                main, shlex.split(line)[1:], env=variables | {"CI": None}, catch_exceptions=False
-            )
+        result = run_in_process(self.directory, *shlex.split(line)[1:])
         print(f"$ {line}\n{result.output}")
         return result.exit_code, result.output
 
