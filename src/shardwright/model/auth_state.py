@@ -18,6 +18,8 @@ NO_PASSWORD = "shardwright:open"  # noqa: S105 - no secret
 """What the replicas of an open deployment send: without a password, they would not send their user's name either."""
 STAND_IN = f"{MEMBER_PREFIX}operator"
 """Has the passwords and rights of `default`, which open Sentinels allow only look-ups. Not needed beside an operator."""
+STRANGER = f"{MEMBER_PREFIX}stranger"
+"""What the Sentinels of other open deployments become at our members: see `server.stranger_user`."""
 
 
 def identity_in(user: str) -> str:

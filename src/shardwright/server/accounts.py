@@ -10,7 +10,7 @@ from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 
 from shardwright.engines.acl_roles import grants, is_selector, split_rules
-from shardwright.model.auth_state import DEFAULT
+from shardwright.model.auth_state import DEFAULT, STRANGER
 from shardwright.model.secret import Secret
 from shardwright.model.wire import Command, Reply
 from shardwright.server.greeting_ban import is_banned, without_ban
@@ -54,6 +54,11 @@ class User:
     def promotes(self) -> bool:
         """Whether a Sentinel that logs in as this user can change the role of the server."""
         return self.active and self._may(_FAILOVER)
+
+    @property
+    def is_powerless(self) -> bool:
+        """Whether the user may run no command."""
+        return "+" not in self.rules
 
     def _may(self, commands: set[str]) -> bool:
         """Return whether the root rules and the selectors (in brackets) allow these commands."""
@@ -111,11 +116,16 @@ def read_accounts(replies: Sequence[Reply]) -> Accounts | None:
     )
     told = dict(zip(settings[::2], settings[1::2], strict=False))
     return Accounts(
-        users_of(lines),
+        without_stranger(users_of(lines)),
         told.get(b"masteruser", b"").decode("utf-8", "replace"),
         _hash(told.get(b"masterauth", b"")),
         told.get(b"protected-mode") != b"no",
     )
+
+
+def without_stranger(users: Mapping[str, User]) -> dict[str, User]:
+    """Leave out the user `STRANGER`, unless somebody gave it rights. Members get it one by one, as they restart."""
+    return {name: user for name, user in users.items() if name != STRANGER or not user.is_powerless}
 
 
 def users_of(lines: Iterable[bytes]) -> dict[str, User]:

@@ -13,11 +13,12 @@ from dataclasses import replace
 
 from shardwright.engines import quote
 from shardwright.engines.acl_roles import DISPENSABLE, Role, grants, names_databases, split_rules
-from shardwright.model.auth_state import DEFAULT, MEMBER_PREFIX, STAND_IN
+from shardwright.model.auth_state import DEFAULT, MEMBER_PREFIX, STAND_IN, STRANGER
 from shardwright.model.secret import Secret
 from shardwright.model.wire import Command
 from shardwright.server.accounts import User, hash_of, hashes_of, retired_hashes
 from shardwright.server.commands import FLUSH_ALL, acl_set_user
+from shardwright.server.stranger_user import admitting_rule, bars_own_sentinels, stranger_lines
 from shardwright.spec.model import Security, UserSpec
 
 _ANEW = ("resetkeys", "resetchannels", "-@all", "clearselectors")
@@ -36,6 +37,8 @@ def to_set(found: Users, security: Security) -> frozenset[str]:
     default = found[DEFAULT]
     if security.others and not is_limited(security) and not (default.active and _has_rules(default, security.default)):
         names.add(DEFAULT)
+    if bars_own_sentinels(found, security):
+        names.add(STRANGER)
     return frozenset(names)
 
 
@@ -78,8 +81,9 @@ def is_limited(security: Security) -> bool:
 
 
 def set_commands(security: Security, names: Collection[str]) -> tuple[Command, ...]:
-    """Give users their rules and passwords. Each command works completely or not at all, and removes no password."""
-    return tuple(
+    """Give users their rules and passwords. Each command works completely or not at all, and locks nobody out."""
+    admitting = (acl_set_user(STRANGER, admitting_rule(security)),) if STRANGER in names else ()
+    return admitting + tuple(
         acl_set_user(user.name, "on", *_ANEW, *user.rules, *(Secret(f"#{one}") for one in hashes_of(user)))
         if user.enabled
         else acl_set_user(user.name, "off")
@@ -96,8 +100,10 @@ def limit_commands(security: Security, names: Collection[str]) -> tuple[Command,
 def _former_members(security: Security, names: Collection[str]) -> list[str]:
     """Return the members' users that are out of use, as after a restore into another namespace."""
     if not security.identity:
-        names = {STAND_IN}.intersection(names)  # it is unknown which others the members use
+        names = {STAND_IN, STRANGER}.intersection(names)  # it is unknown which others the members use
     current = {user.name for user in security.member_users}
+    if security.bars_strangers:
+        current.add(STRANGER)
     return sorted(name for name in names if name.startswith(MEMBER_PREFIX) and name not in current)
 
 
@@ -115,6 +121,7 @@ def lines(security: Security) -> Iterator[str]:
     if is_limited(security) or security.default.all_previous:
         yield _line(security.default, is_open=security.open or not security.closed)
     yield from map(_line, (*security.others, *security.member_users))
+    yield from stranger_lines(security)
 
 
 def member_lines(security: Security, running: Collection[Users]) -> list[str]:

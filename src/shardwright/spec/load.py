@@ -212,6 +212,7 @@ def _spec(made: Draft, secrets: Mapping[str, Secret], named: tuple[UserSpec, ...
             has_sentinels=mode is Mode.SENTINEL,
             denials=made.denials,
             open_sentinels=sentinel.is_open(made) and ("password" in secrets or bool(named)),
+            bars_strangers=security.open and Platform(at["platform"]) is Platform.HOSTS,
         ),
         service_manager=ServiceManager(at["service_manager"]),
         transport=Transport(at["transport"]),

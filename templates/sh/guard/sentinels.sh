@@ -10,7 +10,7 @@ imports() { false; } # there are no slots
 prepare() { # PORT of a Sentinel
     read_conf
     await_address
-    [ "$platform" = hosts ] || drop_unreadable_copy sentinel --sentinel
+    if [ "$platform" = hosts ]; then forget_strangers; else drop_unreadable_copy sentinel --sentinel; fi
     copy_configuration sentinel
 }
 

@@ -87,7 +87,7 @@ def settings_in(text: str, product: str) -> dict[str, str]:
 def passwords_in(text: str) -> set[str]:
     """The hashes of the passwords that it accepts."""
     lines = directives(text)
-    if "user" in lines:
+    if lines.get("user", "").startswith("default "):  # fake servers have no other user
         return {rule[1:] for rule in lines["user"].split() if rule.startswith("#")}
     return {digest(lines["requirepass"])} if "requirepass" in lines else set()
 

@@ -15,7 +15,7 @@ from shardwright.model.seat import Seat
 from shardwright.model.wire import Command, Reply, ReplyError, Silence
 from shardwright.model.wording import listed
 from shardwright.ports import Transport
-from shardwright.server.accounts import User, users_of
+from shardwright.server.accounts import User, users_of, without_stranger
 from shardwright.server.error_replies import lacks_right
 from shardwright.server.replies import parse_fields, parse_settings, printable, text_of
 
@@ -145,7 +145,7 @@ def _commands(*categories: Reply) -> list[str]:
 
 
 def _users(reply: Reply) -> dict[str, User]:
-    users = users_of(line for line in _items(reply) if isinstance(line, bytes))
+    users = without_stranger(users_of(line for line in _items(reply) if isinstance(line, bytes)))
     return {name: user for name, user in users.items() if not identity_in(name)}  # each run derives those
 
 

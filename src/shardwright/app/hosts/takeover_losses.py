@@ -11,7 +11,7 @@ from dataclasses import dataclass
 
 from shardwright.app.session import Session
 from shardwright.engines.acl_roles import allowed, grants
-from shardwright.model.auth_state import DEFAULT
+from shardwright.model.auth_state import DEFAULT, STRANGER
 from shardwright.model.hazard_kind import HazardKind
 from shardwright.model.plan import Hazard
 from shardwright.model.seat import Seat
@@ -99,7 +99,7 @@ def lost_logins(users: Mapping[str, User], security: Security) -> Iterator[str]:
 
 
 def _unnamed_users(users: Mapping[str, User], security: Security) -> Iterator[str]:
-    named = {DEFAULT, *(user.name for user in (*security.others, *security.member_users))}
+    named = {DEFAULT, STRANGER, *(user.name for user in (*security.others, *security.member_users))}
     return (f"the user {printable(name)}" for name, user in users.items() if user.active and name not in named)
 
 

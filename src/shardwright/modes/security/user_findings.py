@@ -11,8 +11,8 @@ from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
 from ipaddress import ip_address
 
-from shardwright.engines.acl_roles import grants
-from shardwright.model.auth_state import DEFAULT, STAND_IN
+from shardwright.engines.acl_roles import Role, grants
+from shardwright.model.auth_state import DEFAULT, STAND_IN, identity_in
 from shardwright.model.endpoint import host_port
 from shardwright.model.option_words import ENVIRONMENT
 from shardwright.model.report import Finding, Severity
@@ -35,7 +35,14 @@ def user_findings(
         security: the users of `cluster.yml`. If it sets a password, other checks report an open default user.
         unlike: servers that would log in to a new primary with a wrong password.
     """
-    yield from _refused(shards, told, unlike)
+    strangers = _strangers(told, security)
+    for seat, identity in strangers.items():
+        message = f"a server of the deployment {identity} answers at {seat.name}; this one is {security.identity}"
+        hint = "correct that address in cluster.yml or in your network; do not change the users of that server"
+        yield Finding("replication-login", Severity.ERROR, seat.name, message, hint)
+    # The hints of the other checks would let replicas copy a stranger.
+    told = {seat: accounts for seat, accounts in told.items() if seat not in strangers}
+    yield from _refused(shards, told, [seat for seat in unlike if seat not in strangers])
     yield from _differing(told, security)
     named = {DEFAULT, *(user.name for user in (*security.users, *security.member_users))}
     yield from administrators(told, named)
@@ -49,6 +56,19 @@ def unread(answering: Iterable[Seat], told: Collection[Seat], security: Security
     for seat in (seat for seat in answering if seat not in told):
         message = f"{seat.name} does not list its users and logins, so they were not checked"
         yield Finding("users-unread", Severity.WARNING, seat.name, message, f"run there: ACL SETUSER {name} +@all")
+
+
+def _strangers(told: Told, security: Security) -> dict[Seat, str]:
+    """The servers of other deployments, with their identities."""
+    own = security.member_user(Role.REPLICATION).name
+    if not security.identity or all(accounts.login_user != own for accounts in told.values()):
+        return {}  # all have another identity after a restore into another namespace
+    strangers = {}
+    for seat, accounts in told.items():
+        identity = identity_in(accounts.login_user)
+        if identity not in ("", security.identity) and own not in accounts.users:
+            strangers[seat] = identity
+    return strangers
 
 
 def _refusing(shards: Iterable[Sequence[Seat]], told: Told) -> dict[Seat, tuple[Seat, ...]]:

@@ -12,7 +12,7 @@ from shardwright.model.security_steps import AdmitPassword, LimitUsers, RetirePa
 from shardwright.model.sentinel_steps import Detach, EndFailover, ForgetLost, Monitor, StopMonitoring, TellPassword
 from shardwright.model.wire import Command
 from shardwright.modes.sentinel.forget_lost import RELEASED
-from shardwright.modes.sentinel.sentinel_users import sentinel_login, sentinel_security
+from shardwright.modes.sentinel.sentinel_users import sent_login, sentinel_security
 from shardwright.modes.sentinel.topology import ANNOUNCED_IP, PRIORITY, Topology
 from shardwright.ports import Addresses
 from shardwright.server import users
@@ -46,7 +46,7 @@ def commands(step: Step, topology: Topology, addresses: Addresses, login: Login 
         step: the step to carry out.
         topology: what `cluster.yml` asks for.
         addresses: knows the current IP address and port of each server.
-        login: the login that Sentinels use for servers; None if servers need no password.
+        login: the login that Sentinels use for servers; None if they send none.
 
     Raises:
         ValueError: this mode has no such step, or its commands are not fixed.
@@ -143,7 +143,7 @@ def password_commands(step: Step, name: str, security: Security) -> tuple[Comman
 
     `sentinel-pass`, the password for other Sentinels, is set last. If it is the new one, the whole step was done.
     """
-    login = sentinel_login(security)
+    login = sent_login(security)
     assert login is not None
     match step:
         case AdmitPassword() | RetirePassword(closing=True):

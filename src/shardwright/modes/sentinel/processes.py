@@ -14,7 +14,7 @@ from shardwright.model.process import SERVER, Home, Needs, Process, ProcessFile,
 from shardwright.model.seat import Seat
 from shardwright.modes.replication.exporters import exporters
 from shardwright.modes.sentinel.proxies import proxies
-from shardwright.modes.sentinel.sentinel_users import sentinel_login, sentinel_security
+from shardwright.modes.sentinel.sentinel_users import sent_login, sentinel_login, sentinel_security
 from shardwright.modes.sentinel.topology import SENTINEL, Topology
 from shardwright.modes.settings.server_configuration import (
     STOP_SECONDS,
@@ -82,7 +82,7 @@ def _sentinel_configuration(spec: ClusterSpec, home: Home) -> str:
     """
     security = sentinel_security(spec.security)
     password = security.password if security.default.enabled and not security.open_sentinels else None
-    login = sentinel_login(spec.security)
+    login = sent_login(spec.security)
     values = {
         "own": file_quoting.directive,
         "seat": home.seat,

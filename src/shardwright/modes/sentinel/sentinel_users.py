@@ -10,6 +10,7 @@ from shardwright.model.auth_state import DEFAULT, AuthState
 from shardwright.model.login import Login
 from shardwright.server.accounts import User
 from shardwright.server.logins import accepted, valid
+from shardwright.server.stranger_user import stranger_login
 from shardwright.server.users import Users, member_lines
 from shardwright.spec.model import Security, UserSpec
 
@@ -86,6 +87,11 @@ def sentinel_login(security: Security) -> Login | None:
     """
     login = next(iter(security.member_user(Role.SENTINEL).logins), None)
     return replace(login, user="") if login is not None and login.user == DEFAULT else login
+
+
+def sent_login(security: Security) -> Login | None:
+    """What Sentinels send with AUTH. Without a password, members refuse it, and the Sentinels go on as `default`."""
+    return sentinel_login(security) or stranger_login(security)
 
 
 def reworded(found: Users, security: Security) -> Users:

@@ -248,6 +248,7 @@ class Security:
     `identity` tells this deployment from all others that its members can reach; empty if nothing does.
     `denials` are the rules for disabled commands, such as ``-keys``. `default` has them even if it is not in `users`.
     `open_sentinels`: servers have passwords, but Sentinels answer look-ups without one.
+    `bars_strangers`: members are open and on hosts, so they get the user of `server.stranger_user`.
     """
 
     password: Secret | None = None
@@ -261,6 +262,7 @@ class Security:
     has_sentinels: bool = False
     denials: tuple[str, ...] = ()
     open_sentinels: bool = False
+    bars_strangers: bool = False
 
     @property
     def default(self) -> UserSpec:

@@ -34,7 +34,7 @@ from shardwright.modes.sentinel.control.fail_over import send_failover
 from shardwright.modes.sentinel.control.observe import TIMEOUT, observe
 from shardwright.modes.sentinel.forget_lost import UNLINK_LIMIT, still_linked, strangers
 from shardwright.modes.sentinel.phase_ends import awaited, unmet
-from shardwright.modes.sentinel.sentinel_users import sentinel_login
+from shardwright.modes.sentinel.sentinel_users import sent_login
 from shardwright.modes.sentinel.state import State, unlinked
 from shardwright.modes.sentinel.topology import PRIORITY, Topology
 from shardwright.modes.settings.control.read_restart_needs import RestartNeeds
@@ -124,7 +124,7 @@ class PhaseRunner:
             if isinstance(step, Failover) and (why := send_failover(step, self.topology, before, self.context)):
                 refused[step] = why
         rows: dict[Seat, list[tuple[Step, Command]]] = defaultdict(list)
-        transport, login = self.context.transport, sentinel_login(self.context.security)
+        transport, login = self.context.transport, sent_login(self.context.security)
         for step in steps:
             if step not in refused and not isinstance(step, Failover):
                 rows[step.node] += [(step, c) for c in commands(step, self.topology, transport, login)]

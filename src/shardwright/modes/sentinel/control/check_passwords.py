@@ -15,7 +15,7 @@ from shardwright.modes.security.user_findings import Told, administrators, expos
 from shardwright.modes.security.wide_rights import hello_publishers
 from shardwright.modes.sentinel.control.open_sentinels import still_closed
 from shardwright.modes.sentinel.control.sentinel_passwords import read_sentinels
-from shardwright.modes.sentinel.sentinel_users import sentinel_login
+from shardwright.modes.sentinel.sentinel_users import sent_login, sentinel_login
 from shardwright.modes.sentinel.state import State
 from shardwright.modes.sentinel.topology import Topology
 from shardwright.server.accounts import Accounts
@@ -49,6 +49,8 @@ def check_passwords(
         yield from _sentinel_administrators(sentinels, context.security)
     elif context.security.restricts and rotation is not None:
         yield from standing_findings(rotation.survey(state.servers).standings)
+        if sent_login(context.security) is not None:
+            yield from _other_logins(read_sentinels(state.sentinels, rotation).standings)
 
 
 def _failover_rights(told: Told, security: Security) -> Iterator[Finding]:
@@ -74,13 +76,17 @@ def _sentinel_administrators(sentinels: Survey, security: Security) -> Iterator[
     )
 
 
+def _other_logins(sentinels: Mapping[Seat, AuthState]) -> Iterator[Finding]:
+    for seat in (seat for seat, one in sentinels.items() if not one.replicates):
+        text = f"{seat} does not log in to other Sentinels as cluster.yml specifies (sentinel-user, sentinel-pass)"
+        yield Finding("user-unlike", Severity.WARNING, seat.name, text, "run a deploy: it sets them")
+
+
 def _logins(
     topology: Topology, servers: Mapping[Seat, AuthState], sentinels: Mapping[Seat, AuthState], rotation: Rotation
 ) -> Iterator[Finding]:
     found = [*standing_findings({**servers, **sentinels}, stale_files=rotation.stale_files)]
-    for seat in (seat for seat, one in sentinels.items() if not one.replicates):
-        text = f"{seat} does not log in to other Sentinels as cluster.yml specifies (sentinel-user, sentinel-pass)"
-        found.append(Finding("user-unlike", Severity.WARNING, seat.name, text, "run a deploy: it sets them"))
+    found += _other_logins(sentinels)
     for seat in still_closed(sentinels, rotation):
         text = f"{seat} rejects clients without a password, but cluster.yml has sentinel.open"
         found.append(Finding("user-unlike", Severity.ERROR, seat.name, text, "run a deploy: it restarts the Sentinel"))

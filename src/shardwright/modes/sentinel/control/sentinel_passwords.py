@@ -24,7 +24,7 @@ from shardwright.modes.security.control.save_users import save_users
 from shardwright.modes.security.password_phases import can_use_later
 from shardwright.modes.sentinel.commands import PASSWORDS_ASKED, SAVE_SENTINEL, password_commands
 from shardwright.modes.sentinel.control.open_sentinels import still_closed
-from shardwright.modes.sentinel.sentinel_users import sentinel_login, sentinel_standing
+from shardwright.modes.sentinel.sentinel_users import sent_login, sentinel_login, sentinel_standing
 from shardwright.modes.sentinel.topology import Topology
 from shardwright.server.logins import is_previous_login, listed_users, valid
 from shardwright.server.replies import parse_settings
@@ -59,7 +59,7 @@ def read_sentinels(seats: Iterable[Seat], rotation: Rotation) -> Survey:
 
 def _standing(replies: Sequence[Reply], security: Security) -> AuthState:
     member = security.member_user(Role.SENTINEL)
-    login = sentinel_login(security)
+    login = sent_login(security)
     assert login is not None
     found = sentinel_standing(listed_users(replies), security)
     used = parse_settings(replies[1])
@@ -127,7 +127,7 @@ def forecast(topology: Topology, context: RunContext) -> Forecast:
         return Forecast(context)
     servers = rotation.survey(topology.all_servers)
     rotation.refuse_strangers(servers)
-    if not rotation.security.closed:
+    if sent_login(rotation.security) is None:
         return Forecast(context, *rotation.forecast(servers))
     if servers.refusing:
         raise refused(servers.refusing, rotation.security)

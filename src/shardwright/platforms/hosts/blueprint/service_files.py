@@ -204,7 +204,6 @@ def _launched(site: HostValues, one: Running) -> dict[str, object]:
         "port": one.port,
         "program": _program(site, one.process),
         "command_line": " ".join((config, *map(FILTERS["sh"], one.process.arguments))),
-        "config": one.instance.config,
         "keeps": " ".join(one.process.keeps),
     }
 

@@ -41,12 +41,14 @@ read_login() { # [user]: sets `login`, the arguments of AUTH
 
 config_of() { printf '%s\n' "$answer" | awk -v name="$1" '$0 == name { at = NR + 2 } NR == at' | tr -cd 'a-z0-9 '; }
 
+lasting_users() { awk '$1 == "user" && $2 !~ /^shardwright:(guard|member:stranger)$/'; }
+
 ask_settings() { # sets `users`, `settings` and `is_admin`; from our configuration, if no login may ask the server
-  users=$(our_lines user) settings=$(our_lines 'save|appendfsync') is_admin=
+  users=$(our_lines user | lasting_users) settings=$(our_lines 'save|appendfsync') is_admin=
   [ -n "$running" ] && ask_port "$login" 'ACL LIST' 'CONFIG GET save appendfsync shutdown-on-sigterm' || return 0
   printf '%s\n' "$answer" | grep -q '^user default ' && [ -n "$(config_of appendfsync)" ] || return 0
   is_admin=yes on_sigterm=$(config_of shutdown-on-sigterm) points=$(config_of save)
-  users=$(printf '%s\n' "$answer" | grep '^user ' | grep -v '^user shardwright:guard ')
+  users=$(printf '%s\n' "$answer" | lasting_users)
   settings=$(printf '%s\n' "save ${points:-\"\"}" "appendfsync $(config_of appendfsync)")
 }
 
@@ -114,7 +116,7 @@ replace_lines() { # <pattern> <lines>: adds to `replaced` and `added`, unless th
 
 sentinel_lines() { # a Sentinel writes passwords without the quotes that it needs, so they come from our configuration
   state=$(on_file "$new_user" "$new_dir/started.conf" grep -E "^(user|sentinel ($sentinel_state)) ")
-  users=$(printf '%s\n' "$state" | grep '^user ') state=$(printf '%s\n' "$state" | grep '^sentinel ')
+  users=$(printf '%s\n' "$state" | lasting_users) state=$(printf '%s\n' "$state" | grep '^sentinel ')
   [ -n "$state" ] || return 0
   name=$(printf '%s\n' "$state" | awk '$2 == "monitor" { print $3 }' | tr -cd 'A-Za-z0-9._-')
   logins=$(our_lines 'sentinel sentinel-(user|pass)' | sed "p; s/^sentinel sentinel-\\([a-z]*\\)/sentinel auth-\\1 $name/")
