@@ -18,7 +18,7 @@ from tests.kit.pods.helm import Release, needs_helm
 from tests.kit.pods.reconciling import members
 from tests.kit.pods.sentinel_pods import MODE
 from tests.kit.projects.environments import CANARY, NEXT, logs_in
-from tests.kit.waiting import wait_for
+from tests.kit.waiting import await_replication, wait_for
 
 pytestmark = [pytest.mark.kubernetes, pytest.mark.long, pytest.mark.timeout(1500), needs_helm]
 RECONCILER = "deployment/cache-reconciler"
@@ -65,10 +65,8 @@ def test_a_password_changes_beside_restarts_and_a_new_name_asks(release: Release
     pods.kubectl("delete", "service", "cache")
     until(release, "cache", lambda now: now["phase"] == "Proved")
     (primary,) = (client for client in pods.clients() if client.role()[0] == b"master")
-    assert primary.pipeline(transaction=False).set("key", "value").execute_command("WAIT", 2, 1500).execute() == [
-        True,
-        2,
-    ]
+    primary.set("key", "value")
+    await_replication(primary, 2)
 
     # The reconciler and a server end in the middle of the first deploy.
     pods.put_secret("login", password=NEXT)

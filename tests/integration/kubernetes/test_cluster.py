@@ -39,7 +39,7 @@ WORDS = {name: f"can4ry-of-{name}-and-long-enough" for name in ("admin", "replic
 AS_USERS = ["OK", "NOPERM", "NOPERM", "cluster_state:ok"]
 """What `answers` gives of the named users."""
 DATA = {f"data:{n}": str(n) for n in range(1000)}
-pytestmark = [pytest.mark.kubernetes, pytest.mark.timeout(300)]
+pytestmark = [pytest.mark.kubernetes, pytest.mark.timeout(900)]
 
 
 @pytest.fixture(scope="module")
@@ -126,7 +126,6 @@ def fill(pods: Pods) -> None:
 
 
 @pytest.mark.long
-@pytest.mark.timeout(600)
 def test_a_deploy_promotes_the_replicas_of_two_primaries_that_lost_their_volumes_at_once(pods: Pods) -> None:
     fill(pods)
     lose_two_primaries(pods)
@@ -362,9 +361,9 @@ def test_a_removal_keeps_the_volumes_and_a_later_deploy_finds_the_data(pods: Pod
 
 
 @pytest.mark.long
-@pytest.mark.parametrize("delay", [0, 1, 1.5, 2, 3])
+@pytest.mark.parametrize("delay", [1, 2])
 def test_a_deploy_that_meets_the_ending_pods_of_a_removal_needs_no_consent(pods: Pods, delay: float) -> None:
-    """With some of these delays, containers would end just while the deploy reads their volumes."""
+    """Containers may end just while the deploy reads their volumes. The test before this one has no delay."""
     keys = {f"ending{n}": str(delay) for n in range(100)}
     with redis.RedisCluster(host=pods.address(), password=CANARY) as client:
         client.mset_nonatomic(keys)

@@ -29,7 +29,7 @@ from tests.kit.pods.earlier_namespaces import alone
 from tests.kit.pods.helm import Release, needs_helm
 from tests.kit.pods.reconciling import is_healed, members
 from tests.kit.pods.sentinel_pods import MODE, SentinelPods
-from tests.kit.waiting import wait_for
+from tests.kit.waiting import await_replication, wait_for
 
 pytestmark = [pytest.mark.kubernetes, pytest.mark.long, pytest.mark.timeout(1200)]
 
@@ -128,7 +128,8 @@ def test_the_primary_of_sentinels_is_made_again_when_its_node_is_deleted(kuberne
         before, primary = volumes(pods), ha.primary()
         node = members(pods)[primary]["node"]
         lost = on_node(pods, node)
-        assert ha.at(primary).pipeline(transaction=False).mset(keys).wait(2, 4000).execute() == [True, 2]
+        ha.at(primary).mset(keys)
+        await_replication(ha.at(primary), 2)
         pods.kubectl("cordon", node)  # Sentinels need the lab's only DNS server
         pods.lab.kubectl("--namespace=kube-system", "delete", "pods", f"--field-selector=spec.nodeName={node}")
         pods.lab.kubectl("--namespace=kube-system", "rollout", "status", "deployment/coredns", "--timeout=55s")

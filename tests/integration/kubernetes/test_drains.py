@@ -23,6 +23,7 @@ from tests.kit.pods.deployment import import_engine, lost_writes, pods_of, read_
 from tests.kit.pods.helm import needs_helm, release_of
 from tests.kit.pods.reconciling import is_healed, members
 from tests.kit.pods.sentinel_pods import MODE
+from tests.kit.waiting import await_replication
 
 pytestmark = [pytest.mark.kubernetes, pytest.mark.timeout(1800)]
 STORAGE = "storage: {size: 1Gi}"
@@ -103,7 +104,8 @@ def test_the_node_of_a_primary_with_sentinels_is_retired(kubernetes, tool_image,
         release.run("install", **NO_TIMER)
         (node,) = (one["node"] for one in members(pods).values() if one["role"] == "master")
         (primary,) = (client for client in pods.clients() if client.role()[0] == b"master")
-        assert primary.pipeline(transaction=False).set("key", "value").wait(2, 4000).execute() == [True, 2]
+        primary.set("key", "value")
+        await_replication(primary, 2)
         before, evicted, claims = spread(pods), on_node(pods, node), volumes(pods)
 
         def is_whole():

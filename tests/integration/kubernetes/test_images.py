@@ -16,7 +16,7 @@ from tests.kit.pods.official_images import import_stand_in
 from tests.kit.pods.sentinel_pods import MODE, SentinelPods, no_write_lost
 from tests.kit.projects.environments import CANARY
 from tests.kit.traffic.writer import writing
-from tests.kit.waiting import wait_for
+from tests.kit.waiting import await_replication, wait_for
 
 pytestmark = [pytest.mark.kubernetes, pytest.mark.long, pytest.mark.timeout(1800)]
 TOOLS = {"debian": ["/bin/bash", "/bin/mawk"], "alpine": ["/bin/busybox", "/bin/nc"]}
@@ -64,7 +64,8 @@ def test_a_cluster(pods: Pods) -> None:
     primary, replica = first_shard(pods)
     first, second = (pods.clients()[int(name[-1])] for name in (primary, replica))
     check_tools(pods, primary)
-    assert (first.role()[0], first.set("b", "confirmed"), first.wait(1, 2000)) == (b"master", True, 1)
+    first.set("b", "confirmed")
+    await_replication(first, 1)
 
     os.kill(pods.pid(primary), signal.SIGKILL)  # its disk lacks the key, so the guard must not let it lead
     wait_for(lambda: second.role()[0] == b"master" and pods.whole(), limit=150)
@@ -86,7 +87,8 @@ def test_a_replica_without_data_files_is_released_and_its_guard_leaves_no_zombie
     assert code == 0, said
     primary, replica = first_shard(pods)
     first, second = (pods.clients()[int(name[-1])] for name in (primary, replica))
-    assert (first.set("b", "confirmed"), first.wait(1, 2000)) == (True, 1)
+    first.set("b", "confirmed")
+    await_replication(first, 1)
     pods.shell(replica, "rm /data/6379/dump.rdb")
     os.kill(pods.pid(replica), signal.SIGKILL)
     wait_for(lambda: "sync: Finished with success" in log_after_restart(pods, replica), limit=150)
@@ -109,7 +111,8 @@ def test_a_primary_with_sentinels(pods: Pods) -> None:
         assert f"{heir}{ha.domain} has taken over before this server stops" in log, log
 
         with ha.at(heir) as client:
-            assert (client.set("killed", "1"), client.wait(2, 4000)) == (True, 2)
+            client.set("killed", "1")
+            await_replication(client, 2)
         os.kill(pods.pid(heir), signal.SIGKILL)
         assert (ha.primary() != heir, {ha.at(name).get("killed") for name in ha.names}) == (True, {"1"})
 

@@ -22,7 +22,7 @@ from tests.kit.pods.deployment import Pods, import_engine, pods_of
 from tests.kit.pods.sentinel_pods import MODE, SIDECARS, SentinelPods, import_programs, import_redis_7, no_write_lost
 from tests.kit.projects.certificates import openssl, served_certificate
 from tests.kit.projects.environments import CANARY, ROOT, logs_in
-from tests.kit.waiting import wait_for
+from tests.kit.waiting import await_replication, wait_for
 
 from shardwright.spec.model.sidecars import EXPORTER, HAPROXY
 
@@ -87,7 +87,8 @@ def confirmed(ha: SentinelPods, key: str) -> str:
     """Write a key that all replicas have. Returns the primary."""
     primary = ha.primary()
     with ha.at(primary) as client:
-        assert (client.set(key, "1"), client.wait(2, 4000)) == (True, 2)
+        client.set(key, "1")
+        await_replication(client, 2)
     return primary
 
 

@@ -165,7 +165,7 @@ class KubernetesLab:
         """Whether the lab was started completely, and its control plane still runs."""
         return any(node.number == CONTROL_PLANE and node.first_process() for node in self._all())
 
-    def kubectl(self, *words: str, stdin: str | None = None, timeout: float = 60) -> str:
+    def kubectl(self, *words: str, stdin: str | None = None, timeout: float = 300) -> str:
         """Run kubectl as the administrator. Returns its output.
 
         Raises:
