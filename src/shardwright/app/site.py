@@ -168,6 +168,9 @@ class Healing(Protocol):
     def replace_lost_members(self, recoveries: Sequence[Recovery], promote: Callable[[], object]) -> None:
         """Judge the lost copies, call `promote`, and have the members made again. Inspect the site again afterwards."""
 
+    def restore_addresses(self) -> bool:
+        """If members may restart, give addresses to running ones that have lost theirs. Returns whether there were any."""
+
     def await_unrepaired(self) -> bool:
         """Wait for the members that are down, and that the deploy's changes can't repair. Returns whether there were any."""
 

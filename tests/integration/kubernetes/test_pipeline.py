@@ -138,6 +138,39 @@ def test_beside_a_pod_without_its_image_only_an_allowed_repair_is_written(pods, 
 
 
 @pytest.mark.long
+def test_a_blocked_reconciler_creates_deleted_objects_without_the_new_image(pods):
+    def objects():
+        kinds = "services,configmaps,secrets,pdb,statefulsets"
+        return set(pods.kubectl("get", kinds, "--selector=shardwright/cluster", "--output=name").split())
+
+    pods.write(STANDALONE)
+    run(pods, "deploy")
+    pods.clients()[0].set("kept", "1")
+    before, names, image = pods.uids(), objects(), another_tag(pods)
+    pods.write(STANDALONE, (pods.image, image))
+    with reconciler_of(pods) as reconciler:
+        for deleted in (
+            ("pdb/cache", "service/cache", "configmap/cache", "secret/cache"),
+            ("service/cache-server-0", "statefulset/cache-server"),
+        ):
+            reconciler.stop()
+            pods.kubectl("delete", *deleted, "--cascade=orphan")
+            reconciler.start()
+            assert "restarts-without-replica@" in reconciler.until_phase("Blocked")["hint"]
+            assert objects() >= names
+            assert image not in pods.kubectl("get", "statefulsets", "--output=json")
+            assert pods.uids() == before
+
+        upgrade(reconciler, "Proved", STANDALONE)
+        assert pods.uids() == before
+        upgrade(reconciler, "Blocked", STANDALONE, (pods.image, image))
+        reconciler.start(RESTART)
+        reconciler.until_phase("Proved")
+    assert image in pods.kubectl("get", "pod", "cache-server-0", "--output=json")
+    assert pods.clients()[0].get("kept") == b"1"
+
+
+@pytest.mark.long
 def test_a_plain_deploy_changes_nothing_beside_a_pod_that_it_does_not_repair(pods):
     pods.write(MODE)
     run(pods, "deploy")

@@ -3,10 +3,11 @@
 from __future__ import annotations
 
 from collections.abc import Collection, Sequence
+from contextlib import suppress
 from dataclasses import replace
 
 from shardwright.app.session import Session
-from shardwright.errors import ServersSilent, ShardwrightError
+from shardwright.errors import ObservationError, ServersSilent, ShardwrightError
 from shardwright.model.consent import missing_consent
 from shardwright.model.hazard_kind import HazardKind
 from shardwright.model.option_words import ENVIRONMENT
@@ -98,6 +99,10 @@ def check_plan(session: Session, supervisor: Supervisor | None, *, knows_options
     except ShardwrightError as error:
         if error.code in _LASTING and not error.may_pass:
             raise
+        # There is no plan yet, but a new engine must not wait in the files for its consents.
+        if supervisor is not None and knows_options and (upgraded := session.site.awaiting_engine()):
+            with suppress(ObservationError):  # the run waits for these servers, and asks then
+                check_upgrade(session, upgraded)
         return
     refusal = missing_consent(hazards, (*session.request.allow, *_OF_INCIDENTS), "the plan")
     if refusal is not None and knows_options:

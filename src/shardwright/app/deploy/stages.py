@@ -99,6 +99,7 @@ class Deploy:
         saved_plan: the reviewed plan that the run carries out.
         rewritten: the running servers, if any gets a new configuration.
         losing_modules: those of them whose append-only files need a module that they lose.
+        files_refused: whether they can't take that configuration, whatever their restarts need.
         only_servers: whether a preview has found that somebody else runs the servers.
     """
 
@@ -106,6 +107,7 @@ class Deploy:
     saved_plan: SavedPlan | None = None
     rewritten: Sequence[Seat] = ()
     losing_modules: Sequence[Seat] = ()
+    files_refused: bool = False
     only_servers: bool = False
 
     def run(self) -> None:
@@ -151,6 +153,7 @@ class Deploy:
             _Stage(self.inspect, self._preview_inspection),
             _Stage.check(self.check_saved_plan),
             _Stage(self.replace_lost_members, self._preview_lost_members),
+            _Stage(self.restore_addresses),
             _Stage.check(self.check_running_servers),
             _Stage(self.await_unrepaired, self._preview_unrepaired),
             _Stage(self.prepare_running_servers),
@@ -271,6 +274,11 @@ class Deploy:
         if members.errors:
             raise merged(members.errors, subject="checks")
 
+    def restore_addresses(self) -> None:
+        """A server without its Service can't be asked what its restart would cost."""
+        if (healing := self.session.site.healing()) is not None and healing.restore_addresses():
+            self.session.site.inspect()
+
     def check_running_servers(self) -> None:
         """Judge the new settings and the plan against the running servers, and raise all refusals as one.
 
@@ -284,6 +292,7 @@ class Deploy:
         self.rewritten = session.site.rewriting()
         if self.rewritten:
             self.losing_modules = server_plan.check_new_files(session, self.rewritten, refusals)
+        self.files_refused = bool(refusals)
         supervisor = session.site.expected_supervisor()
         upgraded = () if self.restores else session.site.awaiting_engine()
         if supervisor is None and upgraded and not self._has_plan_file:

@@ -14,6 +14,7 @@ from functools import cached_property, partial
 from shardwright.app.data_safety.recovery import survey
 from shardwright.app.executor import execute
 from shardwright.app.job import Job, PlatformStep
+from shardwright.app.kubernetes.deleted_objects import DeletedObjects
 from shardwright.app.kubernetes.respread import Respread
 from shardwright.app.kubernetes.stuck_pods import StuckPods
 from shardwright.app.session import Session
@@ -101,6 +102,15 @@ class PodHealing:
             )
             recoveries = survey(self.session)
         execute(self.session, Replacement(self.platform, self.rollout, recoveries, promote))
+
+    @property
+    def deleted_objects(self) -> DeletedObjects:
+        """The objects that somebody has deleted."""
+        return DeletedObjects(self.session, self.platform, self.rollout)
+
+    def restore_addresses(self) -> bool:
+        """See `Healing.restore_addresses`."""
+        return self.deleted_objects.restore_addresses()
 
     def await_unrepaired(self) -> bool:
         """See `Healing.await_unrepaired`."""

@@ -55,7 +55,7 @@ from shardwright.platforms.kubernetes.control.storage.unreached_data import pods
 from shardwright.platforms.kubernetes.control.storage.volumes import has_new_volume, read_claims
 from shardwright.platforms.kubernetes.manifests import pods_of
 from shardwright.platforms.kubernetes.nodes import NodeImage
-from shardwright.platforms.kubernetes.pod_names import declared_seats
+from shardwright.platforms.kubernetes.pod_names import declared_seats, set_name
 from shardwright.platforms.kubernetes.pods import PodState
 from shardwright.platforms.kubernetes.standalone import pods_without_sentinel
 from shardwright.ports import Supervisor
@@ -240,21 +240,19 @@ class PodSite:
         rollout = self._rollout_to_judge()
         if rollout is None:
             return []
-        paths = [field.path for one in rollout.changes if one.manifest.kind == "StatefulSet" for field in one.fields]
-        if not any(path.startswith("spec.template.spec.containers") for path in paths):
+        sets = [change for change in rollout.changes if change.manifest.kind == "StatefulSet"]
+        paths = [field.path for change in sets for field in change.fields]
+        created = {change.manifest.name for change in sets if not change.fields}
+        has_orphans = any(set_name(self.platform.spec.name, pod.shard) in created for pod in rollout.pods.values())
+        if not has_orphans and not any(path.startswith("spec.template.spec.containers") for path in paths):
             return []
         image = pods_of(self.platform.spec).image
         names = {name for name, pod in rollout.pods.items() if pod.answers and not pod.has_image(image)}
         return [seat for seat in self.platform.running() if seat.name in names and seat not in self.session.down]
 
     def _rollout_to_judge(self) -> Rollout | None:
-        """The rollout, if its restarts need their consents before it is written."""
-        if self._rollout is None or not self._unchanged:
-            return None
-        # A consent that nobody gives must not keep the reconciler from replacing a deleted object.
-        if self.platform.unattended and self._rollout.restores_object(self.new_processes()):
-            return None
-        return self._rollout
+        """The rollout, until it is written."""
+        return self._rollout if self._unchanged else None
 
     def new_processes(self) -> set[str]:
         """See `Site.new_processes`."""

@@ -70,7 +70,7 @@ class StuckPods:
         fenced = [member.name for member in rollout.lost if member.fenced and member.pod is not None]
         others = {*new, *fenced, *rollout.adopting, *platform.skipped()}
         unready = [name for name in rollout.names if name not in others and not self._is_ready(name)]
-        if not unready or rollout.restores_object(new):
+        if not unready or rollout.missing_objects(new):
             return {}
 
         reasons = platform.wait.why_not_running(unready, rollout.pods)

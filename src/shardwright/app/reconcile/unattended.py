@@ -9,6 +9,7 @@ from shardwright.app.data_safety import recovery
 from shardwright.app.deploy.stages import Deploy
 from shardwright.app.environment import Environment
 from shardwright.app.front_end import FrontEnd
+from shardwright.app.kubernetes.healing import PodHealing
 from shardwright.app.open_session import open_session
 from shardwright.app.reconcile.empty_start import refuse_empty_start, volume_names
 from shardwright.app.reconcile.schedule import PRIMARY, REPLICA, Member
@@ -120,7 +121,23 @@ class _UnattendedDeploy(Deploy):
         except PlanError as refusal:
             if leave_servers_in_reach(refusal.parts):
                 self.repairs.make(is_blocked=True)
+            try:
+                self._restore_objects()
+            except ShardwrightError as error:
+                self.session.warn(f"a deleted object was not created again: {error.message} [{error.code}]")
             raise
+
+    def _restore_objects(self) -> None:
+        """A deleted object must not wait for a consent that nobody may give. The other objects stay as they are."""
+        healing = self.session.site.healing()
+        assert isinstance(healing, PodHealing)
+        missing = healing.deleted_objects.find()
+        if self.files_refused:
+            missing = [one for one in missing if not one.configures_servers]
+        # The old password is gone with its Secret, so a pod that restarts has only the new one.
+        if any(one.kind == "Secret" and one.name == one.cluster for one in missing):
+            self.prepare_running_servers()
+        healing.deleted_objects.create(missing)
 
     def converge(self) -> None:
         if self.quiet_pods is not None:

@@ -65,6 +65,11 @@ class Manifest:
     cluster: str = ""
     exposes: str = ""
 
+    @property
+    def configures_servers(self) -> bool:
+        """Whether servers read it at their start."""
+        return self.kind in ("ConfigMap", "Secret")
+
     def __str__(self) -> str:
         return f"{self.kind} {self.name}"
 

@@ -142,8 +142,6 @@ from shardwright.spec.text.yaml_lines import read_yaml
 
 RETRY_LIMIT = 60.0
 """Seconds for the new pod of a skipped member to run. After that, it is skipped again."""
-_CONFIGURATION = ("ConfigMap", "Secret")
-"""The objects that servers read at their start."""
 _OF_PODS = ("StatefulSet", "Service")
 """The objects that `delete_emptied_pods` deletes if `cluster.yml` no longer has them."""
 
@@ -172,10 +170,11 @@ class Rollout:
     adopting: Sequence[str]
     lost: Sequence[LostMember]
 
-    def restores_object(self, new: Collection[str]) -> bool:
-        """Whether it creates an object that is not for these `new` pods. Somebody may have deleted it."""
+    def missing_objects(self, new: Collection[str]) -> list[Manifest]:
+        """The objects that it creates, except those for these `new` pods. Somebody may have deleted them."""
         growing_sets = tuple(name.rpartition("-")[0] for name in self.names if name in new)
-        return any(not one.fields and not one.manifest.name.startswith(growing_sets) for one in self.changes)
+        created = {str(change.manifest) for change in self.changes if not change.fields}
+        return [one for one in self.manifests if str(one) in created and not one.name.startswith(growing_sets)]
 
 
 @dataclass
@@ -345,8 +344,9 @@ class KubernetesPlatform:
         if not found:
             return ()
         wanted = self._manifests(wanted_members(self.spec))
-        kinds = (*_CONFIGURATION, "StatefulSet") if self.spec.modules else _CONFIGURATION  # see `module_pods`
-        return found if compare(self.api, (m for m in wanted if m.kind in kinds), self.allowed) else ()
+        with_modules = ("StatefulSet",) if self.spec.modules else ()  # see `module_pods`
+        files = [one for one in wanted if one.configures_servers or one.kind in with_modules]
+        return found if compare(self.api, files, self.allowed) else ()
 
     def seats(self) -> tuple[Seat, ...] | None:
         """See `Platform.seats`."""
@@ -941,7 +941,7 @@ class KubernetesPlatform:
         with reporting(self.progress, "objects", f"{len(changes)} to write"):
             write(self.api, self.clock, changes, self.allowed)
             self._written += changes
-            if any(change.fields and change.manifest.kind in _CONFIGURATION for change in changes):
+            if any(change.fields and change.manifest.configures_servers for change in changes):
                 self._refresh_files()
 
     def _refresh_files(self) -> Collection[str]:

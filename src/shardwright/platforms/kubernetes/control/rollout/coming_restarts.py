@@ -6,6 +6,7 @@ A deploy sees them after it has written the objects. A preview writes nothing, s
 from __future__ import annotations
 
 from collections.abc import Collection, Iterator, Mapping, Sequence
+from functools import cache, partial
 
 from shardwright.model.process import Needs
 from shardwright.platforms.kubernetes.containers import sidecar_secret
@@ -32,12 +33,15 @@ def coming_restarts(
     """
     for_all = next(_read_at_start(spec, needs, changes), "")
     found = {pod.name: for_all for pod in pods if for_all}
-    found |= dict.fromkeys(missing_labels(api, spec.name, pods), for_all)
-    renewed = [one for one in changes if one.manifest.kind == "StatefulSet" and _changes(one, "spec.template")]
-    templates = read_templates(api, spec.name) if renewed else {}
-    for change in renewed:
+    templates = cache(partial(read_templates, api, spec.name))
+    found |= dict.fromkeys(missing_labels(api, spec.name, pods, templates), for_all)
+    for change in changes:
+        if change.manifest.kind != "StatefulSet" or (change.fields and not _changes(change, "spec.template")):
+            continue
         members = [pod for pod in pods if set_name(spec.name, pod.shard) == change.manifest.name]
-        fitting = _fitting_revisions(api, change, templates)
+        if not change.fields:  # pods have outlived their StatefulSet, so only their revisions show a difference
+            members = [pod for pod in members if pod.revision in templates()]
+        fitting = _fitting_revisions(api, change, templates()) if members else set()
         found |= {pod.name: for_all if pod.revision in fitting else OLD_TEMPLATE for pod in members}
     return found
 
