@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator
 from contextlib import ExitStack
 from dataclasses import dataclass
-from functools import cached_property
+from functools import cached_property, partial
 from typing import cast
 
 from shardwright.app.executor import execute
@@ -21,6 +21,7 @@ from shardwright.modes.mode import Maintenance
 from shardwright.parallel import run_parallel
 from shardwright.platforms.hosts.changes.plan import Change
 from shardwright.platforms.hosts.control.host_access import HostInspection
+from shardwright.platforms.hosts.control.try_exports import try_exports
 from shardwright.platforms.hosts.state.preflight import blind_spot
 from shardwright.platforms.hosts.storage.stale_mounts import lost_directories, remount_changes, running_on_stale
 
@@ -41,7 +42,7 @@ def remount(session: Session) -> None:
 
 @dataclass
 class _Remounting(Job[RemountStep]):
-    """Only a new mount shows whether its export has lost data. So that consent is asked for after the remount."""
+    """A trial mount tells beforehand whether an export has lost data. Data is given up only by what the real one shows."""
 
     session: Session
     hosts: RunHosts
@@ -63,7 +64,11 @@ class _Remounting(Job[RemountStep]):
         phases: list[Phase[RemountStep]] = [*self._failovers.phases]
         for host in hosts:
             phases += _on_host("mount again", host, remount_changes(*host.blueprint_and_state))
-        return Plan((*phases, _CHECK, *self._plan_lost_data().phases), self._failovers.hazards)
+        lost = self._plan_lost_data()
+        hazards = [*self._failovers.hazards, *lost.hazards]
+        for coming_losses in run_parallel(partial(try_exports, self.hosts.access), hosts):
+            hazards += coming_losses
+        return Plan((*phases, _CHECK, *lost.phases), tuple(hazards))
 
     def carry_out(self, phase: Phase[RemountStep], progress: PhaseProgress) -> None:  # noqa: ARG002 - as in `Job`
         if phase is _CHECK:
@@ -85,8 +90,7 @@ class _Remounting(Job[RemountStep]):
         return phase in self._failovers.phases
 
     def remarks(self, plan: Plan[RemountStep]) -> Iterable[str]:
-        hazards = (*plan.hazards, *self._plan_lost_data().hazards)
-        return [f"needs --allow {hazard.code}: {hazard.message}" for hazard in hazards]
+        return [f"needs --allow {hazard.code}: {hazard.message}" for hazard in plan.hazards]
 
     def finish(self) -> None:
         self.session.steps.close()

@@ -9,6 +9,7 @@ import hashlib
 import os
 import re
 import subprocess
+from dataclasses import replace
 from pathlib import Path
 
 import pytest
@@ -24,7 +25,9 @@ from shardwright.model.backup import ShardSnapshot, SnapshotCounts
 from shardwright.model.slots import ALL_SLOTS
 from shardwright.platforms.hosts.changes.plan import Stage
 from shardwright.platforms.hosts.control.check_storage import measure
+from shardwright.platforms.hosts.control.host_access import HostInspection
 from shardwright.platforms.hosts.control.shared_backup import SharedBackup
+from shardwright.platforms.hosts.control.try_exports import try_exports
 from shardwright.platforms.hosts.storage.verdict import judge
 from shardwright.spec.model.mounts import StorageUse
 
@@ -71,6 +74,10 @@ def test_data_on_nfs_has_the_right_owner_and_a_mark_of_its_export(lab: Lab, nfs:
             "root is nobody there, and sees it all the same"
         )
         assert seen.data_of("h1:7001").rdb == 9
+
+        stale = replace(seen, stale=("h1:7001",), adopted=(7001, 7002))
+        losses = try_exports(host.access, HostInspection(host.host, stale, host.blueprint))
+        assert [hazard.subject for hazard in losses] == ["h1:7002"], "only the first server has a directory"
 
         state = measure(host.access, host.host, host.blueprint, host.server.data, StorageUse.DATA)
         assert state.faults == ()

@@ -29,7 +29,7 @@ from shardwright.app.open_session import open_session
 from shardwright.app.request import Request
 from shardwright.app.run import run_stages
 from shardwright.app.session import Session
-from shardwright.errors import PlanError
+from shardwright.errors import ApplyError, PlanError
 from shardwright.model.run import Command
 from shardwright.platforms.hosts.changes.plan import Stage
 from shardwright.platforms.hosts.control.host_access import HostAccess
@@ -117,7 +117,6 @@ def test_a_replica_takes_over_and_then_the_export_is_mounted_again(host: Host, n
 
     nfs.stop()
     shutil.rmtree(nfs.directory / "h1")
-    subprocess.run(["install", "-d", "-m", "1777", nfs.directory / "h1"], check=True)
     nfs.start()
     host.guest.exec("! stat -f /srv/data", timeout=300)
     assert primary.ping(), "PING does not notice"
@@ -127,15 +126,25 @@ def test_a_replica_takes_over_and_then_the_export_is_mounted_again(host: Host, n
         (found,) = (f for f in environment.mode.status(context).findings if f.code == "persistence-failing")
     assert (found.subject, "storage remount" in found.hint) == ("h1:7001", True)
 
-    planned = remount(dry=True).notes
+    with pytest.raises(ApplyError, match="can't be mounted again"):
+        remount("adopts-mount")
+    nfs.stop()
+    subprocess.run(["install", "-d", "-m", "1777", nfs.directory / "h1"], check=True)
+    nfs.start()
+
+    *planned, consent = remount(dry=True).notes
+    assert consent.startswith("needs --allow adopts-mount")
     assert planned[0].startswith("would fail over from h1:7001 to h2:"), planned
     with pytest.raises(PlanError, match=r"adopts-mount.* has no data of h1:7001") as refused:
         remount()
-    assert set(refused.value.changes or ()) == {line.replace("would ", "", 1) for line in planned}
+    assert not refused.value.changes
+    assert primary.role()[0] == b"master"
+
+    changes = [text for _, text in remount("adopts-mount").record.host_changes]
+    assert changes == [*(line.removeprefix("h1: would ") for line in planned[-3:]), "give up the data of h1:7001"]
     assert clients().mget_nonatomic([*KEYS]) == [*KEYS.values()]
-    host.guest.exec("echo again >/srv/data/written && ! pidof valkey-server && ls /etc/shardwright/stale/7001.expected")
+    host.guest.exec("echo again >/srv/data/written && ! pidof valkey-server && ! grep ' /mnt ' /proc/mounts")
     assert (nfs.directory / "h1/written").read_text() == "again\n"
-    assert remount("adopts-mount").record.host_changes == (("h1", "give up the data of h1:7001"),)
     host.guest.exec("! ls /etc/shardwright/stale/7001.expected")
 
 

@@ -21,7 +21,8 @@ from shardwright.platforms.hosts.state.running_instances import is_running
 from shardwright.platforms.hosts.storage.mounted_exports import instances_on, other_export
 
 
-def _stale(blueprint: Blueprint, state: HostState) -> Iterator[tuple[Mount, tuple[Instance, ...]]]:
+def stale_mounts(blueprint: Blueprint, state: HostState) -> Iterator[tuple[Mount, tuple[Instance, ...]]]:
+    """Each stale mount, with the instances whose data is there."""
     for mount in blueprint.mounts:
         there = instances_on(mount, blueprint)
         if any(name in state.stale for name in [instance.name for instance in there] or [mount.target]):
@@ -30,7 +31,7 @@ def _stale(blueprint: Blueprint, state: HostState) -> Iterator[tuple[Mount, tupl
 
 def stale_errors(who: str, blueprint: Blueprint, state: HostState) -> Iterator[PlanError]:
     """An error for each mount with stale file handles, unless it is only for backups."""
-    for mount, there in _stale(blueprint, state):
+    for mount, there in stale_mounts(blueprint, state):
         if not there:
             continue
         names = ", ".join(instance.name for instance in there if instance.name in state.stale)
@@ -47,14 +48,14 @@ def _pids(instance: Instance, state: HostState) -> list[int]:
 
 def running_on_stale(blueprint: Blueprint, state: HostState) -> tuple[Seat, ...]:
     """The running servers that `remount_changes` kills."""
-    there = (i for _, instances in _stale(blueprint, state) for i in instances if i in blueprint.servers)
+    there = (i for _, instances in stale_mounts(blueprint, state) for i in instances if i in blueprint.servers)
     return tuple(i.seat for i in there if _pids(i, state) or is_running(i, state, blueprint.manager))
 
 
 def remount_changes(blueprint: Blueprint, state: HostState) -> Iterator[Change]:
     """Kill the processes on each stale mount, unmount it, and mount it again."""
     user = blueprint.user.name if blueprint.user else ""
-    for mount, there in _stale(blueprint, state):
+    for mount, there in stale_mounts(blueprint, state):
         for i in there:
             pid = next(map(str, _pids(i, state)), "none")
             words = ("kill_instance", str(blueprint.manager), i.service, i.data, pid, user)
@@ -72,5 +73,10 @@ def lost_directories(blueprint: Blueprint, state: HostState) -> Iterator[tuple[H
             data, port = state.data_of(i.name), i.endpoint.port
             present = data.mark or data.held or i.name in state.stale or is_running(i, state, blueprint.manager)
             if port in state.adopted and not present:
-                text = f"{mount.source} has no data of {i.name}, which would start empty at the next deploy"
-                yield Hazard(HazardKind.ADOPTS_MOUNT, i.name, text), giving_up(i, Stage.FILES)
+                yield loss_hazard(mount, i), giving_up(i, Stage.FILES)
+
+
+def loss_hazard(mount: Mount, instance: Instance) -> Hazard:
+    """The hazard of going on with an export that lacks the data of this instance."""
+    text = f"{mount.source} has no data of {instance.name}, which would start empty at the next deploy"
+    return Hazard(HazardKind.ADOPTS_MOUNT, instance.name, text)
