@@ -23,6 +23,7 @@ UNCHANGED = {
 }
 """Who may print with `echo_data`."""
 RAW_JSON = {
+    "frontends/ansible/postponement.py": "a private note for a later task, which needs the exact names",
     "report/output.py": "the one place",
     "frontends/cli/servers.py": "see UNCHANGED",
     "frontends/cli/deploy_script.py": "arguments of pyinfra",

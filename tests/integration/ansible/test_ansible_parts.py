@@ -31,6 +31,8 @@ PLAY = """\
       when: between | default(false)
     - import_role: {name: shardwright.deploy.cluster}
 """
+CONSENT_FOR_CLUSTER = PLAY.replace("import_role", "include_role") + "      vars: {cluster_allow: [pauses-writes]}\n"
+NEW_PASSWORD = ("password: {", "password: {env: NEXT_PASSWORD}, previous: {")
 KEYS = {f"key-{number}": str(number) for number in range(100)}
 CHANGED = "settings: {tcp-backlog: 300}\npersistence: {aof: false}"
 
@@ -84,8 +86,7 @@ def test_a_killed_server_a_new_password_a_restart_and_other_persistence_in_one_p
     replica = next(port for port in local.ports if client("127.0.0.1", port).info("replication")["role"] == "slave")
     os.kill(int(local.pids()[local.ports.index(replica)]), signal.SIGKILL)
     wait_for(lambda: len(local.servers()) == 5)
-    passwords = "password: {env: NEXT_PASSWORD}, previous: {env: SHARDWRIGHT_PASSWORD}"
-    spec = local.spec(CHANGED).replace("password: {env: SHARDWRIGHT_PASSWORD}", passwords)
+    spec = local.spec(CHANGED).replace(*NEW_PASSWORD)
 
     assert (done := play(local, spec, "-e", "shardwright_allow=shortens-durability")).proved, done
     for port in local.ports:
@@ -98,15 +99,35 @@ def test_a_killed_server_a_new_password_a_restart_and_other_persistence_in_one_p
     assert (again := play(local, spec)).changed_nothing, again
 
 
-def test_no_engine_is_installed_before_the_consents_for_its_restarts(tmp_path) -> None:
+def test_nothing_is_written_until_the_role_cluster_has_its_consent(tmp_path) -> None:
     with claimed(tmp_path) as local:
+
+        def files():
+            return {path: path.read_bytes() for path in local.base.glob("config/**/*") if path.is_file()}
+
         (local.directory / "parts.yml").write_text(PLAY)
-        spec = local.spec("settings: {min-replicas-to-write: 1}")
-        assert (done := play(local, spec)).proved, done
+        assert (done := play(local, local.spec("settings: {min-replicas-to-write: 1}"))).proved, done
         (link,) = local.base.glob("**/current")
-        installed = link.readlink()
-        upgraded = spec.replace("engine: bundled", f"engine: {{product: bundled, bundle: {rebuilt_bundle()}}}")
-        assert "pauses-writes" in play(local, upgraded).out
-        assert link.readlink() == installed
-        assert "restart-needed" in play(local, upgraded, "-e", "shardwright_restart=false").out
+        installed, before = link.readlink(), files()
+        edited = local.spec("settings: {min-replicas-to-write: 1, tcp-backlog: 300}").replace(*NEW_PASSWORD)
+        upgraded = edited.replace("engine: bundled", f"engine: {{product: bundled, bundle: {rebuilt_bundle()}}}")
+        for spec in (edited, upgraded):
+            refused = play(local, spec)
+            assert "pauses-writes" in refused.out, refused
+            assert refused.counted("failed") == {"here": 1}
+            assert files() == before
+            assert link.readlink() == installed
+            assert not logs_in("127.0.0.1", local.ports[0], NEXT)
+
+        (local.directory / "parts.yml").write_text(CONSENT_FOR_CLUSTER)
+        assert (done := play(local, upgraded)).proved, done
+        assert "the hosts are not changed until" in done.err, done
         assert link.readlink() != installed
+        for port in local.ports:
+            assert redis.Redis("127.0.0.1", port, password=NEXT).config_get("tcp-backlog") == {"tcp-backlog": "300"}
+            assert "\ntcp-backlog 300\n" in local.config(port)
+        assert (again := play(local, upgraded)).changed_nothing, again
+
+        (local.directory / "parts.yml").write_text(PLAY)
+        assert "restart-needed" in play(local, edited, "-e", "shardwright_restart=false").out
+        assert link.readlink() == installed

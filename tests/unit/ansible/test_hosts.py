@@ -6,6 +6,7 @@ import base64
 import re
 import threading
 import time
+from pathlib import Path
 
 import pytest
 from tests.unit.ansible.conftest import PASSWORD, Scripted, captured, on
@@ -37,6 +38,21 @@ def test_an_unchanged_host_needs_no_second_connection(spec: str) -> None:
     busy = Scripted(captured(BARE))
     assert hosts.bring(*on(spec, "h1", busy, check=True), stages=["services"], looked=looked)["done"]
     assert len(busy.sent) == 1
+
+
+def test_no_host_is_changed_while_the_play_lacks_a_consent(spec: str, tmp_path) -> None:
+    host = Scripted(captured(BARE))
+    cluster, _ = on(spec, "h1", directory=tmp_path)
+    cluster.postponement.write({}, ())
+    hosts.bring(*on(spec, "h1", host, directory=tmp_path), stages=["engine", "files", "services"])
+    assert host.sent == []
+
+
+def test_the_role_storage_refuses_a_mount_that_would_hide_data(spec: str, tmp_path) -> None:
+    edited = tmp_path / "cluster.yml"
+    edited.write_text(Path(spec).read_text() + "mounts: [{source: 'nfs1:/{host}', target: /var/lib/shardwright}]\n")
+    with pytest.raises(PlanError, match="the mount would hide it"):
+        hosts.look(*on(str(edited), "h1", Scripted(captured(RUNNING))), stages=["mounts"])
 
 
 @pytest.mark.parametrize("looked", [None, {}])

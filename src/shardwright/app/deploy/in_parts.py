@@ -1,4 +1,4 @@
-"""`DeployInParts`: the stages of a deploy for a front end that changes each host in a task of its own.
+"""The stages of a deploy for a front end that changes each host in a task of its own.
 
 Only text passes from one task to the next. So each part has its own session, and looks at the hosts again.
 """
@@ -9,9 +9,12 @@ from collections.abc import Callable, Collection
 
 from shardwright.app.data_safety.files_aside import may_keep_files, report_files_aside
 from shardwright.app.deploy.stages import Deploy
-from shardwright.app.down_members import offering_to_skip, skip_down_members
+from shardwright.app.down_members import offering_to_skip, refuse_down_members, skip_down_members
+from shardwright.app.hosts.check_passwords import config_changes
 from shardwright.app.hosts.site import HostSite
 from shardwright.app.session import Session
+from shardwright.errors import PlanError, ServersSilent, ShardwrightError
+from shardwright.platforms.hosts.changes.plan import Stage
 
 
 def hosts_of(session: Session) -> HostSite:
@@ -21,28 +24,75 @@ def hosts_of(session: Session) -> HostSite:
     return site
 
 
-class DeployInParts(Deploy):
-    """The parts for all hosts together: `install` before the tasks that configure them, and `form` after these."""
+class FirstPart(Deploy):
+    """`install`, before the tasks that configure the hosts. A play may give the options for the plan only to `LastPart`.
+
+    Attributes:
+        postponed_by: the refusal that those options may end. Until then, no host may be changed.
+    """
+
+    postponed_by: ShardwrightError | None = None
 
     @property
     def knows_options(self) -> bool:
         """False: each part has its own consents."""
         return False
 
+    def check_running_servers(self) -> None:
+        """Raise only the refusals that hold whatever options the last part gets."""
+        whole = Deploy(self.session)
+        try:
+            with offering_to_skip(self.session):
+                refuse_down_members(self.session)
+            whole.check_running_servers()
+        except (PlanError, ServersSilent) as refusal:
+            super().check_running_servers()
+            if not self._only_adds_servers():
+                self.postponed_by = refusal
+        else:
+            self.rewritten, self.losing_modules = whole.rewritten, whole.losing_modules
+
+    def _only_adds_servers(self) -> bool:
+        """These start empty, and the user's tasks or another playbook may count on them."""
+        site = hosts_of(self.session)
+        return bool(site.new_processes()) and not config_changes(site.inspections) and not site.awaiting_engine()
+
+    def prepare_running_servers(self) -> None:
+        """See `Deploy`."""
+        if self.postponed_by is None:
+            super().prepare_running_servers()
+
+    def prepare(self) -> None:
+        """See `Deploy`."""
+        if self.postponed_by is None:
+            super().prepare()
+
     def prepare_site(self, before_start: Callable[[], object]) -> None:
         """Leave the hosts to their own tasks. No task for all hosts comes between these and the start of the servers."""
         before_start()
 
-    def form(self, unproved: Collection[str]) -> None:
-        """Go on once the servers run. `unproved` is what `HostSite.unproved_firewalls` said before any change."""
+
+class LastPart(Deploy):
+    """`resume`, or `install` if the first part was postponed; then `form`."""
+
+    def prepare_site(self, before_start: Callable[[], object]) -> None:
+        """Mounts have a part of their own, which the play may have left out."""
+        hosts_of(self.session).configure([stage for stage in Stage if stage is not Stage.MOUNTS], before_start)
+
+    def resume(self) -> None:
+        """Find out what the earlier tasks have left to do."""
         site = hosts_of(self.session)
         skip_down_members(self.session)
         site.look()
         for host in site.included:  # an earlier task has written the rest of the files
             site.pending.hold_back(host, host.wanted().changes)
-        site.prove_firewalls(unproved)
         if may_keep_files(self.session):  # the survey was made by an earlier task
             self.session.found += report_files_aside(self.session, marks=True)
+
+    def form(self, unproved: Collection[str]) -> None:
+        """Go on once the servers run. `unproved` is what `HostSite.unproved_firewalls` said before any change."""
+        site = hosts_of(self.session)
+        site.prove_firewalls(unproved)
         with offering_to_skip(self.session):
             self.converge()
         if self.session.proof is not None and self.session.proof.report.healthy:

@@ -295,17 +295,15 @@ class Deploy:
         self.files_refused = bool(refusals)
         supervisor = session.site.expected_supervisor()
         upgraded = () if self.restores else session.site.awaiting_engine()
-        if supervisor is None and upgraded and not self._has_plan_file:
+        if supervisor is None and upgraded and self.knows_options and not self._has_plan_file:
             with collected(refusals):
                 server_plan.check_upgrade(session, upgraded)
         elif supervisor is None and refusals:  # the run ends anyway, so it says what else is known by now
             supervisor = session.platform.supervisor
         if supervisor is not None and not self.restores:
-            # Settings can wait for a later part and its consents. An installed engine can't: each crash would start it.
-            knows_options = self.knows_options or bool(upgraded)
             with collected(refusals):
                 server_plan.check_plan(
-                    session, None if self._has_plan_file else supervisor, knows_options=knows_options
+                    session, None if self._has_plan_file else supervisor, knows_options=self.knows_options
                 )
         return refusals
 

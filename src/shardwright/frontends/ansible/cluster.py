@@ -1,6 +1,6 @@
 """`admit`, `form` and `verify`: the tasks for the whole cluster of the roles that deploy in parts.
 
-They run the stages of `DeployInParts` on the hosts that the play has inspected. On Kubernetes, `form` is a whole deploy.
+They run the stages of `deploy.in_parts` on the hosts that the play has inspected. On Kubernetes, `form` is a whole deploy.
 """
 
 from __future__ import annotations
@@ -11,7 +11,7 @@ from dataclasses import replace
 from functools import partial
 from pathlib import Path
 
-from shardwright.app.deploy.in_parts import DeployInParts, hosts_of
+from shardwright.app.deploy.in_parts import FirstPart, LastPart, hosts_of
 from shardwright.app.front_end import FrontEnd
 from shardwright.app.open_session import open_session
 from shardwright.app.request import Request
@@ -23,23 +23,32 @@ from shardwright.frontends.ansible.members import PlayCluster
 from shardwright.frontends.ansible.results import Result
 from shardwright.frontends.ansible.runs import front_end_of, result_of, run_request
 from shardwright.model.run import Command
+from shardwright.platforms.hosts.changes.batch_limits import LOCK_WAIT_SECONDS
 
 
 def admit(cluster: PlayCluster, *, hosts: HostResults, allow: Sequence[str] = (), restart: bool = True) -> Result:
     """Does all that a deploy does before it writes a file. In check mode, only inspects the hosts.
 
-    The arguments are those of `form`.
+    If the plan needs options that `form` may yet get, all changes are left to that. The arguments are those of `form`.
 
     Raises:
         ShardwrightError: the deploy is refused, or a step on the servers failed.
     """
+    cluster.postponement.remove()
     if not host_results.inspected_hosts(hosts):
         return {"changed": False, "steps": []}
     check = cluster.play.check
     with _session(cluster, hosts, Request(Command.DEPLOY, check, allow=tuple(allow), restart=restart)) as session:
         session.records = False  # `form` records the steps
-        stage = session.site.inspect if check else DeployInParts(session).install
+        deploy = FirstPart(session)
+        stage = session.site.inspect if check else deploy.install
         run_stages(session, (lambda _: stage(),))
+    if (reason := deploy.postponed_by) is not None:
+        cluster.postponement.write(hosts, allow)
+        text = (
+            f"the hosts are not changed until the role cluster runs in this playbook: {reason.message} [{reason.code}]"
+        )
+        session.warn(session.worded(f"{text}; hint: {reason.hint}"))
     for finding in session.found:
         session.warn(f"{finding.message} [{finding.code}]; hint: {finding.hint}")
     steps = list(session.steps.words)
@@ -54,6 +63,7 @@ def form(
     reports: str = "reports",
     restart: bool = True,
     admitted: Sequence[str] = (),
+    apt_lock_wait: int = LOCK_WAIT_SECONDS,
 ) -> Result:
     """Forms the cluster and verifies it. In check mode, shows the plan.
 
@@ -64,6 +74,7 @@ def form(
         reports: directory of the reports.
         restart: whether to restart servers that need it, one after the other, if that is safe.
         admitted: steps that `admit` took before files were written.
+        apt_lock_wait: as in `hosts.bring`, for the changes that `admit` has postponed.
 
     Raises:
         ShardwrightError: the cluster could not be formed. An unhealthy cluster is no error, but a result with `failed`.
@@ -74,13 +85,24 @@ def form(
         return run_request(cluster, request)
     if check:
         return _run(cluster, hosts, request) | {"restart": restart}
+    is_postponed = cluster.postponement.exists()
+    if is_postponed:
+        inspected, allowed_earlier = cluster.postponement.read()
+        hosts = hosts or inspected
+        request = replace(request, allow=tuple(dict.fromkeys((*allow, *allowed_earlier))), apt_lock_wait=apt_lock_wait)
 
     def form_cluster(session: Session) -> None:
         if not cluster.lock.is_held():
             # No earlier role has taken the lock, or the play has lost it.
             cluster.lock.release()
             session.take_lock()
-        DeployInParts(session).form(host_results.unproved_hosts(hosts))
+        deploy = LastPart(session)
+        if is_postponed:
+            deploy.install()
+            cluster.postponement.remove()
+        else:
+            deploy.resume()
+        deploy.form(host_results.unproved_hosts(hosts))
 
     with _session(cluster, hosts, request) as session:
         session.steps.add(*admitted)
@@ -88,6 +110,7 @@ def form(
         outcome = run_stages(session, (form_cluster,))
     assert outcome.proof is not None
     changed = outcome.proof.changed or hosts_of(session).pending.has_saved  # hosts report their other changes
+    changed |= is_postponed and outcome.changed
     return result_of(cluster, request, outcome) | {"changed": changed, "restart": restart}
 
 

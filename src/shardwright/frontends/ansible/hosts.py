@@ -106,7 +106,9 @@ def bring(
     Raises:
         ShardwrightError: the host can't be inspected, must not be changed, or a change failed.
     """
-    if not _needed(looked or {}, stages, settled):
+    if cluster.postponement.exists():  # `cluster.form` mounts nothing
+        stages = [name for name in stages if name == "mounts"]
+    if not stages or not _needed(looked or {}, stages, settled):
         return {"changed": False, "host": host.name, "done": []}
     chosen = [stage for name, stage in STAGES.items() if name in stages]
     request = Request(Command.DEPLOY, cluster.play.check, allow=tuple(allow), apt_lock_wait=apt_lock_wait)

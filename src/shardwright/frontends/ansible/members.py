@@ -11,6 +11,7 @@ from shardwright.frontends.ansible import specs
 from shardwright.frontends.ansible.connections import PlayConnections
 from shardwright.frontends.ansible.play import Play
 from shardwright.frontends.ansible.play_lock import PlayLock
+from shardwright.frontends.ansible.postponement import Postponement
 from shardwright.spec.inventory import LOCAL, InventoryHost, Tool, announced_of, name_of, number
 from shardwright.spec.model import HostSpec
 
@@ -26,6 +27,7 @@ class PlayCluster:
         self.environment = environment
         self.connections = PlayConnections(play, self.name_of)
         self.lock = PlayLock(play, environment.spec.name)
+        self.postponement = Postponement(play, environment.spec.name)
         self._names: dict[str, str | None] = {}
 
     def allow(self, hazards: tuple[str, ...]) -> None:

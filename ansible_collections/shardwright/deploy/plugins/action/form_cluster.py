@@ -13,6 +13,7 @@ class ActionModule(Acting):
         "allow": {"type": "list", "elements": "str", "default": []},
         "restart": {"type": "bool", "default": True},
         "admitted": {"type": "list", "elements": "str", "default": []},
+        "apt_lock_wait": {"type": "int", "default": 120},
         "reports": {"type": "path", "default": "reports"},
         "results": {"type": "list", "elements": "str", "default": []},
     }
@@ -26,4 +27,5 @@ class ActionModule(Acting):
             reports=given["reports"],
             restart=given["restart"],
             admitted=given["admitted"],
+            apt_lock_wait=given["apt_lock_wait"],
         )

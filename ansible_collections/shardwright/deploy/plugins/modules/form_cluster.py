@@ -14,12 +14,17 @@ description:
     are served.
   - It runs on the control machine, which must reach the servers.
   - It harms neither data nor clients, unless O(allow) names that hazard.
+  - It first makes the changes of the hosts that M(shardwright.deploy.prepare_servers) has postponed.
 options:
   admitted:
     description: Steps from the result of M(shardwright.deploy.prepare_servers), for the report.
     type: list
     elements: str
     default: []
+  apt_lock_wait:
+    description: Seconds that postponed changes wait for another process that installs packages.
+    type: int
+    default: 120
   restart:
     description: Restart servers that need it for a new engine or setting, one after the other.
     type: bool

@@ -16,11 +16,11 @@ description:
   - If the password in cluster.yml is new, the running servers accept it from then on, beside the old one.
   - The play ends if changed settings would delete keys, refuse writes or disconnect clients, unless O(allow) names that
     hazard.
+  - If O(allow) lacks a hazard of the restarts or moves, it warns, and postpones the changes of the hosts.
+    M(shardwright.deploy.configure_host) then leaves them to M(shardwright.deploy.form_cluster).
 options:
   restart:
-    description:
-      - Whether M(shardwright.deploy.form_cluster) will restart servers.
-      - If so, a new engine is installed only if O(allow) names the hazards of these restarts.
+    description: Whether M(shardwright.deploy.form_cluster) will restart servers.
     type: bool
     default: true
   results:

@@ -4,6 +4,7 @@
     spec: "{{ cluster_spec }}"
     allow: "{{ cluster_allow }}"
     admitted: "{{ (host_admitted | default({})).steps | default([]) }}"
+    apt_lock_wait: "{{ shardwright_apt_lock_wait | default(host_apt_lock_wait) | default(120) }}"
     restart: "{{ shardwright_restart | default(cluster_restart) }}"
     reports: "{{ shardwright_reports | default(cluster_reports) }}"
     results: "{{ cluster_results }}"
