@@ -57,6 +57,7 @@ from shardwright.platforms.kubernetes.control.pods.stale_containers import (
     stale_containers,
     stopped_sidecars,
 )
+from shardwright.platforms.kubernetes.control.pods.trial_sets import end_trials
 from shardwright.platforms.kubernetes.control.pods.watch_pods import FirstStarts, PodWait, read_pods, read_revisions
 from shardwright.platforms.kubernetes.control.records.key_record import read_key_record, record_name, write_key_record
 from shardwright.platforms.kubernetes.control.records.lease import LeaseLock
@@ -80,7 +81,7 @@ from shardwright.platforms.kubernetes.control.rollout.refused_changes import (
 from shardwright.platforms.kubernetes.control.rollout.stopped_sets import refuse_stopped
 from shardwright.platforms.kubernetes.control.rollout.supervisor import PodSupervisor
 from shardwright.platforms.kubernetes.control.rollout.try_images import try_images
-from shardwright.platforms.kubernetes.control.rollout.try_modules import end_trial, try_modules
+from shardwright.platforms.kubernetes.control.rollout.try_modules import try_modules
 from shardwright.platforms.kubernetes.control.storage.disk_pods import end_disk_pods
 from shardwright.platforms.kubernetes.control.storage.eviction_note import (
     drop_eviction_notes,
@@ -391,7 +392,7 @@ class KubernetesPlatform:
         Raises:
             ShardwrightError: the API server rejects a request.
         """
-        end_trial(self.api, self.spec)
+        end_trials(self.api, self.spec.name)
         end_disk_pods(self.api, self.clock, self.spec.name)
         if not with_data:  # without their StatefulSet, Argo CD spares only claims that are protected
             protect_objects(self.api, self.spec.name, "PersistentVolumeClaim")

@@ -17,7 +17,7 @@ from uuid import uuid4
 from shardwright.errors import ApplyError
 from shardwright.platforms.kubernetes.control.client.api import Api, Status
 from shardwright.platforms.kubernetes.control.client.port_forward import PodStreams
-from shardwright.platforms.kubernetes.control.rollout.try_modules import LIMIT, START_LIMIT
+from shardwright.platforms.kubernetes.control.pods.trial_sets import LIMIT, START_LIMIT, end_trials
 from shardwright.platforms.kubernetes.pods import HOPELESS, pod_state
 from shardwright.platforms.kubernetes.trial_pod import TRIAL, copy_command, waiting_set
 from shardwright.ports import Clock
@@ -49,9 +49,7 @@ def fetch_engine(api: Api, clock: Clock, spec: ClusterSpec, template: Mapping[st
         ShardwrightError: ``local-engine-failed``, or the API server can't be asked.
     """
     prefix = f"{spec.name[:38]}-engine-"
-    for found in api.objects("StatefulSet", f"{TRIAL}={spec.name}"):
-        if found["metadata"]["name"].startswith(prefix):  # a killed run has left it
-            api.delete("StatefulSet", found["metadata"]["name"])
+    end_trials(api, spec.name, prefix)
     name, machine = prefix + uuid4().hex[:6], platform.machine()
     manifest = waiting_set(spec, name, template, _ARCHITECTURES.get(machine, machine))
     script = f"{shlex.join(copy_command(spec, '/tmp/engine'))} || exit\n{_SEND}"  # noqa: S108 - the pod's own

@@ -6,7 +6,6 @@ refusal would block each of its upgrades.
 
 from __future__ import annotations
 
-import json
 from collections import Counter
 from collections.abc import Mapping, Sequence
 from typing import Any
@@ -17,14 +16,14 @@ from shardwright.errors import ApplyError, PlanError
 from shardwright.model.progress import Progress, reporting
 from shardwright.model.report import Finding, Severity
 from shardwright.platforms.kubernetes.control.client.api import Api, Object, Status
+from shardwright.platforms.kubernetes.control.pods.trial_sets import START_LIMIT, end_trials, running_trial, watch_trial
 from shardwright.platforms.kubernetes.control.rollout.image_settings import engine_in, rejected_by_version
 from shardwright.platforms.kubernetes.control.rollout.outdated_pods import read_templates
-from shardwright.platforms.kubernetes.control.rollout.try_modules import LIMIT, START_LIMIT
 from shardwright.platforms.kubernetes.manifests import Manifest, pods_of
 from shardwright.platforms.kubernetes.pod_names import set_name
 from shardwright.platforms.kubernetes.pods import HOPELESS, PodState, last_warnings, pod_state, remedy, server_container
 from shardwright.platforms.kubernetes.template_changes import new_images
-from shardwright.platforms.kubernetes.trial_pod import STARTED, TRIAL, image_set, trial_result
+from shardwright.platforms.kubernetes.trial_pod import STARTED, image_set, trial_result
 from shardwright.ports import Clock
 from shardwright.spec.model import ClusterSpec
 from shardwright.spec.text.yaml_lines import read_yaml
@@ -59,7 +58,7 @@ def try_images(
     serving = Counter(pod.shard for pod in pods.values() if pod.answers)
     if 1 not in serving.values():
         return ()
-    _end_trials(api, spec)
+    end_trials(api, spec.name, _prefix(spec))
     sets = {one.name: one.text for one in manifests if one.kind == "StatefulSet"}
     templates = read_templates(api, spec.name)
     for pod in pods.values():
@@ -90,38 +89,33 @@ def _run_trial(api: Api, clock: Clock, spec: ClusterSpec, template: Object, imag
         name = _prefix(spec) + uuid4().hex[:6]
         manifest = image_set(spec, name, template, images, node, resources)
         try:
-            api.send("POST", api.path("StatefulSet"), json.dumps(manifest))
-            return _await_result(api, clock, spec, name)
+            with running_trial(api, manifest) as owner:
+                return _await_result(api, clock, spec, name, owner)
         except (Status, _NoRoom) as obstacle:
             obstacles.append(str(obstacle))
-        finally:
-            _end_trials(api, spec)
     if any(image in obstacles[0] for image in images):  # a policy would turn down the server's pod, too
         raise _unusable(obstacles[0], _CORRECT)
     raise _NoRoom(obstacles[0])
 
 
-def _await_result(api: Api, clock: Clock, spec: ClusterSpec, name: str) -> str:
+def _await_result(api: Api, clock: Clock, spec: ClusterSpec, name: str, owner: str) -> str:
     wait = Wait(clock, 2 * START_LIMIT, pause=0.3, longest_pause=1.0)
     pod = None
-    for _ in wait:
-        found = api.objects("Pod", f"{TRIAL}={spec.name}", fieldSelector=f"metadata.name={name}-0")
-        if not found:
+    for found in watch_trial(api, wait, spec.name, owner):
+        if found is None:
             events = api.objects("Event", fieldSelector=f"involvedObject.name={name},reason=FailedCreate")
             if events:
                 raise _NoRoom(last_warnings(events)[name][1])
             continue
-        pod = pod_state(found[0])
-        if pod.node:
-            wait.limit = LIMIT
-        containers = found[0]["status"].get("containerStatuses") or ()
+        pod = pod_state(found)
+        containers = found["status"].get("containerStatuses") or ()
         for container in containers:
             waiting = container["state"].get("waiting") or {}
             reason, words = waiting.get("reason", ""), waiting.get("message", "")
             if "Image" in reason and (reason in HOPELESS or wait.waited > PULL_PATIENCE):
                 hint = f"{_CORRECT}; or {remedy(reason, words, api.namespace, pod.name)}"
                 raise _unusable(f"{reason}: {words}, on node {pod.node}", hint)
-        if (result := trial_result(found[0])) and all(container.get("imageID") for container in containers):
+        if (result := trial_result(found)) and all(container.get("imageID") for container in containers):
             return result
     if pod is None or not pod.node:
         raise _NoRoom(pod.words if pod is not None else "Kubernetes has not created its pod")
@@ -150,10 +144,3 @@ def _unusable(why: str, hint: str) -> ApplyError:
 
 def _prefix(spec: ClusterSpec) -> str:
     return f"{spec.name[:38]}-trial-"
-
-
-def _end_trials(api: Api, spec: ClusterSpec) -> None:
-    """Also those that a killed run has left."""
-    for found in api.objects("StatefulSet", f"{TRIAL}={spec.name}"):
-        if found["metadata"]["name"].startswith(_prefix(spec)):
-            api.delete("StatefulSet", found["metadata"]["name"])

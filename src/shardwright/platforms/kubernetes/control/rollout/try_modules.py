@@ -2,24 +2,20 @@
 
 from __future__ import annotations
 
-import json
 from collections.abc import Sequence
 
 from shardwright.errors import ApplyError
 from shardwright.model.progress import Progress, reporting
 from shardwright.model.report import Finding, Severity
 from shardwright.platforms.kubernetes.control.client.api import Api, Status
+from shardwright.platforms.kubernetes.control.pods.trial_sets import START_LIMIT, end_trials, running_trial, watch_trial
 from shardwright.platforms.kubernetes.control.rollout.apply_manifests import ObjectChange
-from shardwright.platforms.kubernetes.trial_pod import LOADED, TRIAL, trial_name, trial_result, trial_set
+from shardwright.platforms.kubernetes.trial_pod import LOADED, trial_name, trial_result, trial_set
 from shardwright.platforms.module_trial import HINT
 from shardwright.ports import Clock
 from shardwright.spec.model import ClusterSpec
 from shardwright.waiting import Wait
 
-LIMIT = 300.0
-"""Seconds for the pod to get its image and to run."""
-START_LIMIT = 30.0
-"""Seconds for Kubernetes to create the pod and to find a node for it."""
 PHASE = "try the modules"
 
 
@@ -42,27 +38,18 @@ def try_modules(
 
 
 def _run_trial(api: Api, clock: Clock, spec: ClusterSpec, change: ObjectChange) -> tuple[Finding, ...]:
-    end_trial(api, spec)
+    end_trials(api, spec.name)
     try:
-        made = api.send("POST", api.path("StatefulSet"), json.dumps(trial_set(spec, change.manifest.text)))
+        with running_trial(api, trial_set(spec, change.manifest.text)) as owner:
+            result = _await_result(api, clock, spec, owner)
     except Status as status:
         return (_untried(spec, str(status)),)
-    try:
-        result = _await_result(api, clock, spec, made["metadata"]["uid"])
-    finally:
-        end_trial(api, spec)
     if not result:
         return (_untried(spec, "it found no node, no image or no quota in time"),)
     if result != LOADED:
         text = f"the pods can't load their modules; a trial server says: {result}"
         raise ApplyError("module-unloadable", text, hint=HINT)
     return ()
-
-
-def end_trial(api: Api, spec: ClusterSpec) -> None:
-    """Delete the trial's StatefulSet, also one that a killed run has left."""
-    for found in api.objects("StatefulSet", f"{TRIAL}={spec.name}"):
-        api.delete("StatefulSet", found["metadata"]["name"])
 
 
 def _has_new_template(change: ObjectChange) -> bool:
@@ -72,15 +59,9 @@ def _has_new_template(change: ObjectChange) -> bool:
 
 def _await_result(api: Api, clock: Clock, spec: ClusterSpec, owner: str) -> str:
     """The result of the pod whose StatefulSet has the ID `owner`; empty if there is none in time."""
-    wait = Wait(clock, START_LIMIT, pause=0.5)
-    for _ in wait:
-        for pod in api.objects("Pod", f"{TRIAL}={spec.name}"):
-            if all(one["uid"] != owner for one in pod["metadata"].get("ownerReferences") or ()):
-                continue
-            if result := trial_result(pod):
-                return result
-            if pod["spec"].get("nodeName"):
-                wait.limit = LIMIT
+    for pod in watch_trial(api, Wait(clock, START_LIMIT, pause=0.5), spec.name, owner):
+        if pod is not None and (result := trial_result(pod)):
+            return result
     return ""
 
 
