@@ -136,6 +136,15 @@ def test_beside_a_pod_without_its_image_only_an_allowed_repair_is_written(pods, 
     images = "--output=jsonpath={.items[*].spec.containers[0].image}"
     assert pods.kubectl("get", "pods", "--selector=shardwright/shard", images).split() == [image] * 3
 
+    # Without its Service, a server can't be asked about its restart.
+    before = contents(pods)
+    pods.kubectl("delete", "service", name.removeprefix("pod/"))
+    pods.write(shape)
+    assert f"--allow {consent}" in run(pods, "deploy", code=4)
+    assert contents(pods) == before
+    pods.write(shape, (pods.image, image))
+    run(pods, "deploy")
+
 
 @pytest.mark.long
 def test_a_blocked_reconciler_creates_deleted_objects_without_the_new_image(pods):
