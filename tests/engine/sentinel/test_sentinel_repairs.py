@@ -210,6 +210,37 @@ def test_the_host_of_the_primary_is_replaced_under_a_writer(machine: Machine) ->
 
 
 @dataclass
+class Reattaching:
+    """A transport after whose first release of a server it is a replica again, as if a Sentinel had just looked at it."""
+
+    inner: Transport
+    machine: Machine
+    released: list[Seat]
+
+    def __getattr__(self, name: str) -> object:
+        return getattr(self.inner, name)
+
+    def ask(self, requests: Mapping[Seat, Sequence[Command]], *, timeout: float) -> Mapping[Seat, Answer]:
+        answers = self.inner.ask(requests, timeout=timeout)
+        for seat, batch in requests.items():
+            if seat.leaving and ("REPLICAOF", "NO", "ONE") in batch and not self.released:
+                self.released.append(seat)
+                self.machine.at(self.machine.leaving[0]).replicaof(self.machine.address, self.machine.primary())
+        return answers
+
+
+@releases(long=("valkey-9.1",))
+def test_a_leaving_server_that_is_attached_again_at_once_is_released_again(machine: Machine) -> None:
+    let_primary_leave(machine)
+    released: list[Seat] = []
+    machine.wrap = lambda transport: Reattaching(transport, machine, released)
+    machine.deploy()
+    assert released
+    assert machine.at(machine.leaving[0]).role()[0] == "master"
+    assert_whole(machine)
+
+
+@dataclass
 class Dying:
     """A transport whose run dies at `moment`: 0 is before the first effect, 1 after it, 2 before the second.
 

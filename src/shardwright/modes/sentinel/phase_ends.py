@@ -7,7 +7,7 @@ from collections.abc import Iterator, Mapping
 from shardwright.model.endpoint import host_port
 from shardwright.model.plan import Configure, Failover, Phase, Promote, Restart, Step, Until
 from shardwright.model.seat import Seat
-from shardwright.model.sentinel_steps import Detach, ForgetLost, StopMonitoring
+from shardwright.model.sentinel_steps import ForgetLost, StopMonitoring
 from shardwright.modes.sentinel.forget_lost import real_strangers
 from shardwright.modes.sentinel.state import State, incomplete, unlinked
 from shardwright.modes.sentinel.switchover import is_preferred
@@ -58,10 +58,11 @@ def _lacks(step: Step, topology: Topology, before: State, state: State) -> Itera
 
 
 def _not_released(step: Step, state: State) -> Iterator[str]:
+    """A `Detach` needs no wait. A Sentinel that still knows the server may undo it at once; the next plan repeats it."""
     match step:
         case StopMonitoring(node=node) if node in state.watches:
             yield "still watches a primary"
-        case Promote(node=node) | Detach(node=node) if node in state.servers and state.servers[node].primary:
+        case Promote(node=node) if node in state.servers and state.servers[node].primary:
             yield "is still a replica"
         case ForgetLost(node=node):
             watch = state.watches.get(node)
