@@ -5,9 +5,8 @@ from __future__ import annotations
 import shutil
 import subprocess
 import sys
-import time
 from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 
 import redis
 from redis.backoff import NoBackoff
@@ -27,14 +26,13 @@ redis.register_function{function_name='greet', callback=function() return 'hello
 def clients_at_the_door(ports: list[int]) -> Iterator[list[tuple[int, int]]]:
     """Try to log in to every server all the time. Collects the port and the number of keys of each success."""
     entered: list[tuple[int, int]] = []
+    clients = {port: redis.Redis("127.0.0.1", port, password=CANARY, retry=Retry(NoBackoff(), 0)) for port in ports}
 
     def knock() -> None:
-        for port in ports:
-            try:
-                with redis.Redis("127.0.0.1", port, password=CANARY, retry=Retry(NoBackoff(), 0)) as one:
-                    entered.append((port, one.dbsize()))
-            except redis.RedisError:
-                time.sleep(0.001)
+        for port, one in clients.items():
+            with suppress(redis.RedisError):
+                entered.append((port, one.dbsize()))
+            one.connection_pool.disconnect()  # the next attempt logs in again
 
     with repeating(knock, pause=0.05, limit=10):
         yield entered
