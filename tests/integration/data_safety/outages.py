@@ -10,7 +10,7 @@ from tests.kit.failures.bad_disks import at
 from tests.kit.ports import block
 from tests.kit.projects.local_cluster import Local, claimed
 from tests.kit.projects.local_sentinels import Deployment, is_proved
-from tests.kit.waiting import wait_for
+from tests.kit.waiting import await_replication, wait_for
 
 
 @pytest.fixture
@@ -35,7 +35,7 @@ def deploy_with_keys(watched: Deployment, more: str = "") -> None:
     assert is_proved(done := watched.shardwright("deploy", ".")), done
     with at(watched.primary()).client() as primary:
         primary.mset(OLD)
-        assert primary.wait(2, 4000) == 2
+        await_replication(primary, 2)
 
 
 def boot(made: Local) -> None:

@@ -25,7 +25,7 @@ from tests.kit.projects.fixtures import local
 from tests.kit.projects.local_cluster import Local, read_until
 from tests.kit.traffic.login_writer import knocking
 from tests.kit.traffic.writer import Told, writing
-from tests.kit.waiting import wait_for
+from tests.kit.waiting import await_replication, wait_for
 
 from shardwright.platforms.hosts.control.lock import HEARTBEAT_SECONDS
 
@@ -684,7 +684,7 @@ def test_a_server_that_the_kernel_killed_for_lack_of_memory_is_named_and_started
     pairs = fills(local)
     victim = next(p for p in local.ports if client("127.0.0.1", p).info("replication")["role"] == "master")
     server = client("127.0.0.1", victim)
-    assert server.execute_command("WAIT", 1, 5000) == 1
+    await_replication(server, 1)
     name = next(name for name in (f"large-{n}" for n in range(1000)) if sets(server, name, ""))
     others = [client("127.0.0.1", p) for p in local.ports if p != victim]
     kill_for_memory(server.info("server")["process_id"], connect("127.0.0.1", victim, CANARY), name)
@@ -717,7 +717,8 @@ def test_a_deploy_starts_a_crashed_primary_as_replica_of_its_replica(local: Loca
     assert local.run().proved
     server = next(s for s in (connect("127.0.0.1", port, CANARY) for port in local.ports) if sets(s, "{b}", ""))
     keys, pid = {f"{{b}}{n}": "kept" for n in range(500)}, server.info("server")["process_id"]
-    assert (server.mset(keys), server.wait(1, 8000)) == (True, 1)
+    server.mset(keys)
+    await_replication(server, 1)
     os.kill(pid, signal.SIGKILL)
     wait_for(lambda: pid not in local.servers())
     result = local.run()
@@ -765,7 +766,7 @@ def test_damaged_data_is_kept_aside_and_given_back_by_another_member(
     victim = next(p for p in local.ports if client("127.0.0.1", p).info("replication")["role"] == role)
     server, data = client("127.0.0.1", victim), local.base / f"data/{local.name}/{victim}"
     if role == "master":
-        assert server.execute_command("WAIT", 1, 5000) == 1
+        await_replication(server, 1)
     else:
         server.save()
     others = [client("127.0.0.1", p) for p in local.ports if p != victim]

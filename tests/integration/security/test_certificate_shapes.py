@@ -26,7 +26,7 @@ from tests.kit.ports import block
 from tests.kit.projects.certificates import BOTH, SAVED, Authority, expiring, served_chain
 from tests.kit.projects.environments import CANARY, Result
 from tests.kit.projects.local_cluster import Local
-from tests.kit.waiting import wait_for
+from tests.kit.waiting import await_replication, wait_for
 
 pytestmark = [pytest.mark.engine, pytest.mark.timeout(600)]
 LIMIT = 120.0
@@ -180,7 +180,7 @@ def test_deploy_crash_handover_and_renewal(tmp_path: Path, shape: Shape) -> None
         first = site.ports[0]  # it has the slot of {06S}
         with site.at(first).client() as server:
             server.set("{06S}", "kept")
-            assert server.wait(1, 60_000) >= 1
+            await_replication(server, 1)
         pid = int(site.pids()[0])
         os.kill(pid, signal.SIGKILL)
         wait_for(lambda: not Path(f"/proc/{pid}/cwd").exists())

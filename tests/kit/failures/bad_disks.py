@@ -58,10 +58,14 @@ def damage(made, port: int) -> None:
 def await_disks(ports: list[int]) -> None:
     """Wait until each replica has all writes, and each server has them in its append-only file."""
     for port in (port for port in ports if at(port).info()["role"] == "master"):
-        with at(port).client() as primary:
-            primary.function_flush()  # WAITAOF covers only what its own connection has written, and all before that
-            replicas = primary.info()["connected_slaves"]
-            assert primary.waitaof(1, replicas, 4000) == [1, replicas]
+        _await_disks_of_shard(port)
+
+
+def _await_disks_of_shard(port: int) -> None:
+    with at(port).client() as primary:
+        primary.function_flush()  # WAITAOF covers only what its own connection has written, and all before that
+        replicas = primary.info()["connected_slaves"]
+        wait_for(lambda: primary.waitaof(1, replicas, 1000) == [1, replicas], f"the shard of {port} has synced")
 
 
 def kill_all(made) -> None:
