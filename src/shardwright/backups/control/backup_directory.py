@@ -89,7 +89,9 @@ def _with_sets(folder: Path) -> Path:
 
 
 def delete_set(folder: Path) -> None:
-    """Delete a set. Its manifest goes first, so a set that is half deleted is not listed as complete.
+    """Delete a set. Its manifest goes first, so a set that is half deleted is not listed as torn.
+
+    In a folder that the user has renamed, it goes last: nothing else tells a second run that this is a backup.
 
     Raises:
         ApplyError: ``backup-not-deleted``: the folder is not a backup, has other files, or is not yours.
@@ -97,10 +99,12 @@ def delete_set(folder: Path) -> None:
     if not cluster_of(folder.name):
         _require_set(folder)
     try:
-        (folder / MANIFEST).unlink(missing_ok=True)
-        sync(folder)
-        for file in [file for file in folder.iterdir() if is_file_of_set(file.name)]:
-            file.unlink(missing_ok=True)
+        manifest = [folder / MANIFEST]
+        others = [file for file in folder.iterdir() if is_file_of_set(file.name)]
+        for files in (manifest, others) if cluster_of(folder.name) else (others, manifest):
+            for file in files:
+                file.unlink(missing_ok=True)
+            sync(folder)
         folder.rmdir()
     except OSError as error:
         text = f"{folder} can't be deleted: {error.strerror}"

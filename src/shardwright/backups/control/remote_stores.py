@@ -149,7 +149,17 @@ class RemoteStore(ABC):
             raise ApplyError("backup-not-deleted", text, hint="fix the reported problem, and run again") from error
 
     def _is_ours(self, name: str) -> bool:
-        return bool(name) and name in self._sizes and bool(cluster_of(name) or self._listed(name).backup)
+        return bool(name) and name in self._sizes and bool(cluster_of(name) or self._has_our_manifest(name))
+
+    def _has_our_manifest(self, name: str) -> bool:
+        """Even if files are missing, as after an interrupted deletion."""
+        if not self._listed(name).has_manifest:
+            return False
+        try:
+            from_json(self._manifests[name].decode())
+        except ValueError:
+            return False
+        return True
 
     def require_usable(self) -> None:
         """Find a wrong address or password before any server makes a snapshot. Needs no right to list."""
@@ -234,10 +244,13 @@ class _Rclone(RemoteStore):
     def _delete(self, names: Sequence[str]) -> None:
         for name in names:
             folder, files = self._place / name, self._sizes[name]
-            if MANIFEST in files:  # first, so that a set that is half deleted is not listed as torn
+            is_renamed = not cluster_of(name)
+            if MANIFEST in files and not is_renamed:  # see `delete_set` for the order
                 self._run("deletefile", "--", (folder / MANIFEST).address)
             if ours := "".join(f"{file}\n" for file in files if is_file_of_set(file)):
                 self._run("delete", "--files-from-raw=-", "--", folder.address, given=ours.encode())
+            if MANIFEST in files and is_renamed:
+                self._run("deletefile", "--", (folder / MANIFEST).address)
             with suppress(ApplyError):  # a bucket has no folders, and files of others keep theirs
                 self._run("rmdir", "--retries=1", "--", folder.address)
 
