@@ -205,7 +205,26 @@ def test_the_host_of_the_primary_is_replaced_under_a_writer(machine: Machine) ->
     with pytest.raises(Exception, match="NOREPLICAS"):
         old.set("kept", "no")
     machine.ports, machine.leaving = [*machine.leaving, *machine.ports[:2]], (machine.ports[2],)
-    machine.deploy(allowed=["discards-writes"])  # the old host can come back
+    old.publish("news", "this raises its offset")
+    old.config_set("min-replicas-to-write", 0)
+    with pytest.raises(Exception, match="discards-writes"):
+        machine.deploy()
+    old.config_set("min-replicas-to-write", 1)
+    machine.deploy()  # the old host can come back
+    assert_whole(machine)
+
+
+@pytest.mark.long
+@releases("valkey-9.1")
+def test_a_released_server_that_a_sentinel_has_attached_again_can_stay(machine: Machine) -> None:
+    form(machine)
+    primary, replica = machine.at(machine.ports[0]), machine.at(machine.ports[2])
+    replica.config_set("replica-announce-ip", ".leaving")
+    replica.client_kill_filter(_type="master")
+    wait_for(lambda: ".leaving" in str(primary.info("replication")), limit=FAILOVER_LIMIT)
+    machine.at(machine.sentinel_ports[0]).sentinel_reset("cache")
+    machine.deploy()
+    assert ".leaving" not in str(primary.info("replication"))
     assert_whole(machine)
 
 

@@ -7,9 +7,11 @@ import os
 import shutil
 import signal
 import subprocess
+from functools import partial
 
 import pytest
 import redis
+from tests.kit.failures.signalled_run import signalled
 from tests.kit.hints.advice import advised
 from tests.kit.monitoring.metrics import EXPORTER, scrape
 from tests.kit.projects.environments import CANARY, NEXT
@@ -80,6 +82,26 @@ def test_it_grows_under_a_writer_and_the_replica_takes_over(local: Local) -> Non
     wait_for(lambda: at(second + 20_000).sentinel_get_master_addr_by_name("cache", True)[1] == second, limit=LIMIT)
     assert at(second).set("after", "the failover")
     assert at(second).mget([*told.acknowledged]) == [*told.acknowledged.values()] != []
+
+
+@pytest.mark.long
+def test_a_crash_after_a_killed_growth_leaves_a_primary(local: Local) -> None:
+    first, second = local.ports[:2]
+    write(local, "mode: standalone")
+    assert says(done := local.shardwright("deploy", "."), 0, ALONE), done
+    at(first).set("key", "value")
+
+    write(local, SENTINELS, servers=2)
+    killed = signalled(local, signal.SIGKILL, "REPLICAOF", *local.words("cluster"))
+    assert killed.code == -signal.SIGKILL, killed
+    wait_for(lambda: at(second).info()["slave_priority"] == 100, "the guard has released the replica", limit=LIMIT)
+    for port in local.ports[:3]:
+        wait_for(partial(at(port + 20_000).sentinel_slaves, "cache"), limit=LIMIT)
+    os.kill(at(first).info()["process_id"], signal.SIGKILL)
+    wait_for(lambda: at(second).info()["role"] == "master", limit=2 * LIMIT)
+
+    assert says(done := local.shardwright("deploy", "."), 0, "proved: 1 primary, 1 replica, 3 Sentinels"), done
+    assert at(first).get("key") == "value"
 
 
 @pytest.mark.long

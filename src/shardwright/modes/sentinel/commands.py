@@ -11,8 +11,8 @@ from shardwright.model.seat import Seat
 from shardwright.model.security_steps import AdmitPassword, LimitUsers, RetirePassword, SetUsers
 from shardwright.model.sentinel_steps import Detach, EndFailover, ForgetLost, Monitor, StopMonitoring, TellPassword
 from shardwright.model.wire import Command
-from shardwright.modes.sentinel.forget_lost import RELEASED
 from shardwright.modes.sentinel.sentinel_users import sent_login, sentinel_security
+from shardwright.modes.sentinel.state import RELEASED
 from shardwright.modes.sentinel.topology import ANNOUNCED_IP, PRIORITY, Topology
 from shardwright.ports import Addresses
 from shardwright.server import users

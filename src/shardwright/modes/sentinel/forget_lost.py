@@ -8,12 +8,10 @@ from shardwright.model.endpoint import host_port
 from shardwright.model.plan import Phase, Until
 from shardwright.model.seat import Seat
 from shardwright.model.sentinel_steps import ForgetLost
-from shardwright.modes.sentinel.state import Address, State, Watch
+from shardwright.modes.sentinel.state import RELEASED, Address, State, Watch
 
 LIMIT = 60.0
 """Seconds until a Sentinel has found all others again."""
-RELEASED = ".leaving"
-"""What a released server announces if a Sentinel attaches it again. Only Sentinels that resolve names note it."""
 UNLINK_LIMIT = 75.0
 """Seconds until a primary has dropped a silent replica: the default of ``repl-timeout``, and a margin."""
 

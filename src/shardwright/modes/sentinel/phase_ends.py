@@ -9,7 +9,7 @@ from shardwright.model.plan import Configure, Failover, Phase, Promote, Restart,
 from shardwright.model.seat import Seat
 from shardwright.model.sentinel_steps import ForgetLost, StopMonitoring
 from shardwright.modes.sentinel.forget_lost import real_strangers
-from shardwright.modes.sentinel.state import State, incomplete, unlinked
+from shardwright.modes.sentinel.state import State, incomplete, serves_alone, unintroduced, unlinked
 from shardwright.modes.sentinel.switchover import is_preferred
 from shardwright.modes.sentinel.topology import PRIORITY, Topology
 from shardwright.modes.settings.restart_needs import has_wanted_version
@@ -32,6 +32,8 @@ def awaited(phase: Phase, topology: Topology, state: State) -> str:
     """What the whole deployment still lacks before the next phase; empty if nothing, or if that phase provides it."""
     if phase.until is Until.DETACHED:
         return ""
+    if phase.until is Until.INTRODUCED and serves_alone(topology, state):
+        return unintroduced(state)
     if phase.until is Until.REPLICATING and len(state.watches) < len(state.sentinels):
         return unlinked(state)
     return incomplete(topology, state)

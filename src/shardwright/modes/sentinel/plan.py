@@ -1,6 +1,6 @@
 """`plan`: the phases that bring servers and Sentinels to the state that `cluster.yml` asks for. Pure.
 
-Replicas come first: when the Sentinels start to watch the primary, they find its replicas there. Then come settings
+Replicas come first, unless a single server grows: Sentinels that start to watch then find them at once. Then come settings
 that can be changed live, and last everything that needs a restart or a failover. A new plan after any phase gives the
 remaining ones. A held replica is released only when it has its copy.
 
@@ -44,7 +44,7 @@ from shardwright.modes.sentinel.forget_lost import forget_phases
 from shardwright.modes.sentinel.leaving import leaving_phases
 from shardwright.modes.sentinel.rolling_restart import keeps_its_role, rolling_restart
 from shardwright.modes.sentinel.standalone import promotion_hazards, refuse_watched
-from shardwright.modes.sentinel.state import State, awaits_release, busy, outvoted
+from shardwright.modes.sentinel.state import State, awaits_release, busy, outvoted, serves_alone
 from shardwright.modes.sentinel.switchover import cleanup_phase
 from shardwright.modes.sentinel.topology import PRIORITY, Topology
 from shardwright.modes.sentinel.vanished_servers import vanished_hazards
@@ -82,7 +82,14 @@ def plan(topology: Topology, state: State) -> Plan:
     rolled, hazards = rolling_restart(topology, state, primary)
     recopies, recopy_risks = _recopies(topology, state, primary)
     watch = Phase("watch the primary", tuple(_watches(topology, state, primary)), Until.INTRODUCED, LIMIT)
-    early, late = ((), (watch,)) if keeps_its_role(topology, state, primary) else ((watch,), ())
+    first, early, late = list[Phase](), list[Phase](), list[Phase]()
+    if keeps_its_role(topology, state, primary):
+        late.append(watch)
+    elif serves_alone(topology, state) and leader.writable:
+        # Once a replica has a copy, a crashed primary leaves its role to that one, and only Sentinels can promote it.
+        first.append(watch)
+    else:
+        early.append(watch)
     copying: tuple[Step, ...] = (
         *_buffers(topology, state, primary),
         *_releases(topology, state, [primary]),
@@ -91,6 +98,7 @@ def plan(topology: Topology, state: State) -> Plan:
     replicas = [seat for seat in topology.nodes if seat != primary]
     phases = (
         *_repairs(state, primary, wrong),
+        *first,
         Phase("copy the primary", copying, Until.REPLICATING, COPY_LIMIT),
         cleanup_phase(state, primary),
         Phase("release new replicas", tuple(_releases(topology, state, replicas)), Until.REPLICATING, LIMIT),
@@ -118,9 +126,9 @@ def plan(topology: Topology, state: State) -> Plan:
 
 
 def changed_setting_hazards(topology: Topology, state: State) -> tuple[Hazard, ...]:
-    """The hazards of changed settings. A primary that no Sentinel watches yet gets its replicas before its settings."""
+    """The hazards of changed settings. A primary gets its first replicas before its settings."""
     views = state.staying
-    for seat, view in views.items() if not state.watches else ():
+    for seat, view in views.items() if not state.watches or serves_alone(topology, state) else ():
         if view.load.replicas is not None:
             views[seat] = replace(view, load=replace(view.load, replicas=len(topology.nodes) - 1))
     # A former primary becomes a replica before it gets its settings, so it needs no replicas.
@@ -167,12 +175,16 @@ def _repairs(state: State, primary: Seat, wrong: Sequence[Seat]) -> Iterator[Pha
         yield Phase("promote a replica", (Promote(primary),), Until.DETACHED, LIMIT)
 
 
-def _replicas(topology: Topology, state: State, primary: Seat) -> Iterator[Replicate]:
+def _replicas(topology: Topology, state: State, primary: Seat) -> Iterator[Replicate | ForceFullResync]:
     """A held replica gets a step even if it follows the primary already, so that the phase waits for its copy."""
     for seat in topology.nodes:
         view = state.servers[seat]
         if seat != primary and (view.primary != state.servers[primary].at or awaits_first_copy(view)):
             yield Replicate(seat, primary)
+        elif seat != primary and view.released:
+            # It was to leave, and a Sentinel has attached it again. Only a new link tells the primary its real address.
+            yield Replicate(seat, primary)
+            yield ForceFullResync(seat, primary)
 
 
 def _buffers(topology: Topology, state: State, primary: Seat) -> list[Configure]:

@@ -12,12 +12,14 @@ from shardwright.model.endpoint import host_port
 from shardwright.model.seat import Seat
 from shardwright.model.server_modules import ModuleState
 from shardwright.model.wire import Silence
-from shardwright.modes.replication.held_servers import is_unsynced
-from shardwright.modes.sentinel.topology import PRIORITY, Topology
+from shardwright.modes.replication.held_servers import is_held, is_unsynced
+from shardwright.modes.sentinel.topology import ANNOUNCED_IP, PRIORITY, Topology
 from shardwright.server.load import ServerLoad
 
 Address = tuple[str, int]
 """IP address and client port."""
+RELEASED = ".leaving"
+"""What a released server announces if a Sentinel attaches it again. Only Sentinels that resolve names note it."""
 _NO_HISTORY = frozenset({"", "0" * 40})
 
 
@@ -82,8 +84,10 @@ class ServerView:
         current, earlier = other.histories
         if self._has_stream(current, other.offset):
             return True
-        unchanged_since_fork = other.offset < other.forked
-        if unchanged_since_fork and self._has_stream(earlier, other.offset):
+        # A released server has refused writes since its fork. Only the greetings of Sentinels have raised its offset.
+        is_fenced = other.released and other.primary is None and not other.writable
+        unchanged_since_fork = is_fenced or other.offset < other.forked
+        if unchanged_since_fork and self._has_stream(earlier, min(other.offset, other.forked - 1)):
             return True
         common = {*self.histories} & ({*other.histories} - _NO_HISTORY)
         if common or other.keys:
@@ -97,6 +101,11 @@ class ServerView:
         if stream == self.histories[0]:
             return self.primary is None or offset <= self.offset
         return stream == self.histories[1] and offset < self.forked
+
+    @property
+    def released(self) -> bool:
+        """Whether a run has detached this process, because its host was leaving."""
+        return self.settings.get(ANNOUNCED_IP) == RELEASED
 
     @property
     def port(self) -> int:
@@ -268,6 +277,23 @@ def incomplete(topology: Topology, state: State) -> str:
         if watch.no_quorum:  # a Sentinel needs a moment to notice that others are back
             return f"{seat}: {watch.no_quorum}"
     return unsettled(state)
+
+
+def serves_alone(topology: Topology, state: State) -> bool:
+    """Whether one server takes writes for its keys, and all others wait for their first copy: a single server grows."""
+    views = [state.servers[seat] for seat in topology.nodes if seat in state.servers]
+    new = [view for view in views if is_held(view) and view.primary is not None]
+    serving = [view for view in views if view.writable and view.keys]
+    return bool(new and serving) and len(new) == len(topology.nodes) - 1
+
+
+def unintroduced(state: State) -> str:
+    """The first Sentinel that has not found all others yet, as text; empty if there is none."""
+    others = len(state.watches) - 1
+    for seat, watch in state.watches.items():
+        if sum(not known.lost for known in watch.sentinels.values()) < others:
+            return f"{seat} does not reach all {others} other Sentinels yet"
+    return ""
 
 
 def unreached(watch: Watch, state: State) -> list[Seat]:

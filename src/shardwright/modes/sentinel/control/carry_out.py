@@ -12,6 +12,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass, replace
 
 from shardwright.errors import ApplyError
+from shardwright.interrupts import postponed
 from shardwright.model.endpoint import host_port
 from shardwright.model.plan import Configure, Failover, Phase, Restart, Step, Until
 from shardwright.model.progress import PhaseProgress
@@ -129,7 +130,9 @@ class PhaseRunner:
             if step not in refused and not isinstance(step, Failover):
                 rows[step.node] += [(step, c) for c in commands(step, self.topology, transport, login)]
         batches = {seat: [command for _, command in row] for seat, row in rows.items()}
-        for seat, answer in transport.ask(batches, timeout=TIMEOUT).items():
+        with postponed(TIMEOUT):  # for example, one Sentinel that watches alone could replace no primary
+            answers = transport.ask(batches, timeout=TIMEOUT)
+        for seat, answer in answers.items():
             for (step, _), reply in zip(rows[seat], [] if isinstance(answer, Silence) else answer, strict=False):
                 if isinstance(reply, ReplyError):
                     refused.setdefault(step, reply.message)
