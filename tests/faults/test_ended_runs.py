@@ -45,14 +45,6 @@ def test_the_same_cases_pass_today(tmp_path, mode, case):
     assert verdict.exit_code != 0
 
 
-def test_a_new_password_may_be_killed_after_each_change_of_a_user_or_file(tmp_path):
-    with Loopback(tmp_path / "project", "standalone", node_timeout=1) as site:
-        *ended, whole = Search(site, 1, [CHANGES["new-password"]], ending="kill", at="ACL|batch").every_effect()
-    assert [str(verdict) for verdict in (*ended, whole) if verdict.problems] == []
-    assert any("ACL SETUSER" in verdict.last_effect for verdict in ended)
-    assert any("batch" in verdict.last_effect for verdict in ended)
-
-
 @pytest.mark.parametrize(
     ("mode", "change", "front_end", "effects"),
     [
@@ -71,14 +63,13 @@ def test_a_sample_of_plays_and_restores(tmp_path, mode, change, front_end, effec
 
 
 @pytest.mark.parametrize(
-    ("mode", "change"),
-    [*(("standalone", name) for name in ("roll", "drop-aof", "stop")), ("sentinel", "setting")],
+    "change", ["remove", "prune", "backup", "backup-drill", "restore-keys", "rebuild", "import", "cut-over"]
 )
-def test_every_effect_of_the_modes_without_a_fake(tmp_path, mode, change):
+def test_every_effect_of_the_verbs_that_the_fake_lacks(tmp_path, change):
     ends = 0
-    with Loopback(tmp_path / "project", mode, node_timeout=1 if mode == "standalone" else 5) as site:
+    with Loopback(tmp_path / "project", "standalone", node_timeout=1) as site:
         for verdict in Search(site, 1, [CHANGES[change]]).every_effect():
             print(verdict, flush=True)
             assert verdict.problems == []
             ends += bool(verdict.last_effect)
-    assert ends > 1
+    assert ends > 0

@@ -5,18 +5,22 @@ from __future__ import annotations
 import os
 from collections.abc import Iterable
 from contextlib import nullcontext
+from dataclasses import replace
 from random import Random
 from types import SimpleNamespace
 
 import pytest
-from tests.kit.fake_runs.edits import EDITS
+from tests.kit.fake_runs.cases import EDITS, cases_of, effects_of, trial_of
 from tests.kit.fake_runs.effects import Way
-from tests.kit.fake_runs.judge import Case, Crash, Trial, cases_of, effects_of
+from tests.kit.fake_runs.judge import Case, Crash
+from tests.kit.fake_runs.sentinels.trial import SentinelTrial
 
 from shardwright.app.deploy.stages import Deploy
 from shardwright.modes.cluster.control import converge
 from shardwright.modes.cluster.control.migration import key_by_key
 from shardwright.modes.cluster.plan import release
+from shardwright.modes.sentinel.control import fail_over
+from shardwright.modes.sentinel.control.ban_greetings import GreetingBan
 from shardwright.server.pending_settings import FileChange
 
 SEED = int(os.environ.get("SHARDWRIGHT_SIM_SEED", "0"))
@@ -31,8 +35,15 @@ def _no_limits_in_real_time(monkeypatch: pytest.MonkeyPatch) -> None:
 
 def unexcused(case: Case) -> dict[str, str]:
     """The flaws of a case, without those of the windows in docs/recover/crash.md."""
-    trial = Trial(case)
+    trial = trial_of(case)
     flaws = trial.play()
+    if isinstance(trial, SentinelTrial):
+        if case.way is not Way.INTERRUPT and trial.has_lone_sentinel and trial.edit.bare:
+            return {rule: evidence for rule, evidence in flaws.items() if "before the crash" in rule}
+        if case.way is not Way.INTERRUPT and trial.has_only_paused_replica:
+            for moment in ("while a primary is down", "after the crash"):
+                flaws.pop(f"writes are missing {moment}", None)
+        return flaws
     if case.way is Way.INTERRUPT or case.crash not in (Crash.LASTING, Crash.REBOOT):
         return flaws
     # After a deploy, the guard turns them on again. The fake has none.
@@ -71,7 +82,7 @@ def test_every_end(edit: str, way: Way) -> None:
 
 @pytest.mark.parametrize("crash", [Crash.BRIEF, Crash.LASTING, Crash.REBOOT])
 def test_the_crash_alone_loses_nothing(crash: Crash) -> None:
-    assert Trial(Case(FIRST, 0, Way.KILL, crash)).play() == {}
+    assert trial_of(Case(FIRST, 0, Way.KILL, crash)).play() == {}
 
 
 @pytest.mark.parametrize(("keys", "slots"), [(150_000, 99), (0.02, 12)])
@@ -79,14 +90,14 @@ def test_a_killed_move_leaves_fewer_slots_open_if_they_hold_more_keys(monkeypatc
     """The source has 9 keys in 5,462 slots. Its first window has one slot, and its second the other 99 if they fit."""
     marks = [n for n, effect in enumerate(effects_of(BY_KEY), start=1) if effect.name == "CLUSTER SETSLOT MIGRATING"]
     monkeypatch.setattr(key_by_key, "WINDOW_KEYS", keys)
-    trial = Trial(Case(BY_KEY, marks[1], Way.KILL, Crash.NONE))
+    trial = trial_of(Case(BY_KEY, marks[1], Way.KILL, Crash.NONE))
     trial.run_first()
     assert len(trial.open_slots) == slots
 
 
 def test_a_cluster_that_apply_forms_can_always_elect() -> None:
     edit = "formed by apply"
-    assert Trial(Case(edit, last_effect(edit, "CLUSTER MEET"), Way.KILL, Crash.LASTING)).play() == {}
+    assert trial_of(Case(edit, last_effect(edit, "CLUSTER MEET"), Way.KILL, Crash.LASTING)).play() == {}
 
 
 def test_a_reverted_change_of_password_is_proved() -> None:
@@ -96,6 +107,18 @@ def test_a_reverted_change_of_password_is_proved() -> None:
 def test_a_growth_that_is_killed_in_its_first_slot_can_be_reverted() -> None:
     first_keys = 1 + [effect.name for effect in effects_of(BY_KEY)].index("MIGRATE")
     assert unexcused(Case(BY_KEY, first_keys, Way.KILL, Crash.NONE, reverted=True)) == {}
+
+
+@pytest.mark.parametrize("resets_left", [2, 0], ids=["attached again", "detached"])
+def test_a_server_that_was_to_leave_can_stay_after_a_killed_run(resets_left: int) -> None:
+    edit = "Sentinels: fewer replicas"
+    last = last_effect(edit, "SENTINEL RESET") - resets_left
+    assert unexcused(Case(edit, last, Way.KILL, Crash.BRIEF, reverted=True)) == {}
+
+
+def test_an_interrupt_leaves_no_sentinel_watching_alone() -> None:
+    edit = "Sentinels: first deploy"
+    assert unexcused(Case(edit, last_effect(edit, "SENTINEL MONITOR") - 2, Way.INTERRUPT, Crash.BRIEF)) == {}
 
 
 # The judge can fail: each of these takes one safeguard out of the product.
@@ -157,3 +180,54 @@ def test_it_notices_a_first_password_that_an_open_primary_refuses(monkeypatch) -
     assert unexcused(case) == {}
     monkeypatch.setattr(FileChange, "text", lambda change, _taken: change.wanted)
     assert "a replica is not linked after the crash" in unexcused(case)
+
+
+def killed_failover() -> Case:
+    edit = "Sentinels: restart"
+    return Case(edit, last_effect(edit, "SENTINEL FAILOVER"), Way.KILL, Crash.BRIEF, reverted=True)
+
+
+def test_it_notices_a_pause_that_keeps_sentinels_from_demoting_the_old_primary(monkeypatch) -> None:
+    """That is the failover of 0.5.0."""
+    case = killed_failover()
+    assert unexcused(case) == {}
+    monkeypatch.setattr(GreetingBan, "impose", lambda _ban: False)
+    flaws = unexcused(case)
+    assert "a shard has two primaries before the crash" in flaws
+    assert "a value is old" in flaws["clients are not served before the crash"]
+
+
+def test_it_notices_a_pause_that_ends_before_the_demotion(monkeypatch) -> None:
+    case = killed_failover()
+    monkeypatch.setattr(fail_over, "hold_writes", lambda _milliseconds: ("CLIENT", "PAUSE", 3000, "WRITE"))
+    assert "writes are missing before the crash" in unexcused(case)
+
+
+def test_it_notices_a_setting_that_a_killed_failover_leaves(monkeypatch) -> None:
+    case = replace(killed_failover(), crash=Crash.NONE)
+    assert unexcused(case) == {}
+    monkeypatch.setitem(fail_over.WHILE_PAUSED, "repl-ping-replica-period", "3599")
+    assert "repl-ping-replica-period 3599" in unexcused(case)["something remains"]
+
+
+def test_it_notices_a_single_server_that_starts_from_a_missing_append_only_file(monkeypatch) -> None:
+    case = Case("single: append-only file on", 1, Way.KILL, Crash.BRIEF)
+    assert unexcused(case) == {}
+    monkeypatch.setattr("tests.kit.fake_runs.sentinels.site.with_appendonly", lambda text, _value: text)
+    assert "writes are lost" in unexcused(case)
+
+
+def test_it_notices_a_killed_stop_that_status_does_not_name(monkeypatch) -> None:
+    case = Case("Sentinels: stop", last_effect("Sentinels: stop", "CLIENT PAUSE WRITE"), Way.KILL, Crash.BRIEF)
+    assert unexcused(case) == {}
+    monkeypatch.setattr("tests.kit.fake_runs.judge.status", lambda _session: SimpleNamespace(findings=()))
+    assert "clients are not served before the crash" in unexcused(case)
+
+
+def test_it_notices_a_first_replica_that_no_sentinel_could_promote(monkeypatch) -> None:
+    edit = "single: replicas and Sentinels"
+    first_copy = 1 + [effect.name for effect in effects_of(edit)].index("CONFIG SET")
+    assert unexcused(Case(edit, first_copy, Way.KILL, Crash.BRIEF)) == {}
+    monkeypatch.setattr("shardwright.modes.sentinel.plan.serves_alone", lambda *_: False)
+    first_copy -= 3  # the three Sentinels now come later
+    assert "clients are not served after the crash" in unexcused(Case(edit, first_copy, Way.KILL, Crash.BRIEF))

@@ -63,7 +63,8 @@ class Search:
         for change in self.changes:
             for effect in count(1):
                 # A reverted commit leaves users and passwords, so the next run would skip their effects.
-                self.site.commit = None
+                if change.edit:
+                    self.site.commit = None
                 chance = random.Random(f"{self.seed} {change.name} {effect}")
                 verdict = self._play(self._case(change, effect, chance), f"{change.name}-{effect}")
                 yield verdict

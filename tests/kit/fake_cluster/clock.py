@@ -8,7 +8,6 @@ from __future__ import annotations
 
 import heapq
 from collections.abc import Callable
-from itertools import count
 
 Action = Callable[[], None]
 
@@ -19,7 +18,7 @@ class VirtualClock:
     def __init__(self) -> None:
         self._now = 0.0
         self._due: list[tuple[float, int, Action]] = []
-        self._order = count()
+        self._order = 0
 
     def now(self) -> float:
         """Virtual seconds since the start."""
@@ -31,7 +30,8 @@ class VirtualClock:
 
     def after(self, seconds: float, action: Action) -> None:
         """Schedule `action` after this many seconds."""
-        heapq.heappush(self._due, (self._now + seconds, next(self._order), action))
+        self._order += 1
+        heapq.heappush(self._due, (self._now + seconds, self._order, action))
 
     def every(self, seconds: float, action: Callable[[], bool | None]) -> None:
         """Schedule `action` repeatedly, with this many seconds in between, until it returns False."""

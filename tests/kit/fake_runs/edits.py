@@ -17,6 +17,8 @@ from shardwright.app.environment import Environment
 from shardwright.app.executor import execute
 from shardwright.app.health.proof import prove
 from shardwright.app.power.restart import restart
+from shardwright.app.power.start import start
+from shardwright.app.power.stop import stop
 from shardwright.app.reboot.resume import Task, earlier_turns
 from shardwright.app.reboot.rolling import RollingReboot
 from shardwright.app.request import Request
@@ -50,6 +52,7 @@ class Edit:
         reverts: whether the old file can be deployed afterwards.
         repeats: whether the same run can follow. A drill refuses a cluster whose primaries are not spread.
         aftermath: seconds for which the run is meant to keep a host down, even if it has ended.
+        way_out: the run is meant to keep clients out. Then a hint of `status` must match this pattern.
     """
 
     before: Fields = field(default_factory=dict)
@@ -62,6 +65,11 @@ class Edit:
     reverts: bool = True
     repeats: bool = True
     aftermath: float = 0.0
+    way_out: str = ""
+
+    @property
+    def after(self) -> Fields:
+        return {**self.before, **self.change}
 
 
 def hosts(count: int, ports: int = 2, leaving: int = 0) -> list[Fields]:
@@ -122,6 +130,8 @@ VERBS = {
     Command.APPLY: apply,
     Command.RESTART: restart,
     Command.REBOOT: _reboot,
+    Command.STOP: stop,
+    Command.START: start,
     Command.DRILL: drill_a_host,
 }
 _BOTH = {"security": {"password": {"env": "NEW"}, "previous": {"env": "OLD"}}}

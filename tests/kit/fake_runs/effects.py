@@ -98,7 +98,8 @@ class CountedTransport(FakeTransport):
             return self._silence(seat, "timed-out", f"no answer within {timeout:g} s")
         if not effect:
             return super()._begin(seat, batch, timeout, effect=False)
-        with self._effects.counting(Effect(seat.host, _name(batch), seat)) as is_refused:
+        change = next(command for command in batch if is_effect([command]))
+        with self._effects.counting(Effect(seat.host, keywords(change), seat)) as is_refused:
             if is_refused:  # as if the commands were renamed
                 batch = [("RENAMED",) if is_effect([command]) else command for command in batch]
             call = super()._begin(seat, batch, timeout, effect=True)
@@ -107,7 +108,6 @@ class CountedTransport(FakeTransport):
         return call
 
 
-def _name(batch: Sequence[Command]) -> str:
-    """The keywords of the first command that changes something, such as ``CLUSTER SETSLOT NODE``."""
-    command = next(command for command in batch if is_effect([command]))
+def keywords(command: Command) -> str:
+    """The name of an effect, such as ``CLUSTER SETSLOT NODE``."""
     return " ".join(word for word in command[:4] if isinstance(word, str) and word.isupper())

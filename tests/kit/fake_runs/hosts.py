@@ -1,4 +1,4 @@
-"""`FakeHosts`: the programs and configuration files around fake servers. They outlast runs."""
+"""`Hosts`: the programs and configuration files around fake servers. They outlast runs."""
 
 from __future__ import annotations
 
@@ -7,6 +7,7 @@ from collections import defaultdict
 from functools import cache
 
 from tests.kit.fake_cluster.admin import digest
+from tests.kit.fake_cluster.clock import VirtualClock
 from tests.kit.fake_cluster.cluster import FakeCluster
 from tests.kit.fake_cluster.replication import ENDLESS, close_all
 from tests.kit.fake_cluster.server import FakeServer
@@ -17,8 +18,8 @@ from shardwright.model.reboot import Note
 from shardwright.model.seat import Seat
 
 
-class FakeHosts:
-    """Bare hosts with the seats of an environment. A server starts only from its file, with its host's program.
+class Hosts:
+    """Bare hosts. A process starts only from its file, with its host's program. Subclasses start, stop and kill it.
 
     Attributes:
         files: the text of each server's configuration file.
@@ -29,21 +30,17 @@ class FakeHosts:
         notes: what `reboot` keeps on the hosts.
     """
 
-    def __init__(self, environment: Environment, seed: int) -> None:
-        seats = (*environment.servers.nodes, *environment.servers.spares)
-        self.cluster = FakeCluster(seats, seed=seed)
-        for server in self.cluster.servers:
-            self.cluster.move(server, environment.addresses.endpoint(server.seat))
-            self.cluster.kill(server)
+    def __init__(self, clock: VirtualClock, processes: dict) -> None:
+        self.clock, self.processes, self.prober = clock, processes, None
         self.files: dict[Seat, str] = {}
         self.started_with: dict[Seat, str] = {}
         self.named: dict[Seat, set[str]] = defaultdict(set)
         self.programs: dict[str, tuple[str, str]] = {}
-        self.boots = dict.fromkeys(sorted(seat.host for seat in seats), 0)
+        self.boots = dict.fromkeys(sorted(seat.host for seat in processes), 0)
         self.notes: dict[str, Note] = {}
 
-    def servers_on(self, host: str) -> list[FakeServer]:
-        return [server for server in self.cluster.servers if server.seat.host == host]
+    def processes_on(self, host: str) -> list:
+        return [process for seat, process in self.processes.items() if seat.host == host]
 
     def write(self, seat: Seat, text: str) -> None:
         self.files[seat] = text
@@ -51,6 +48,32 @@ class FakeHosts:
 
     def can_start(self, seat: Seat) -> bool:
         return seat in self.files and not any(is_unusable(*line) for line in directives(self.files[seat]).items())
+
+    def note_start(self, seat: Seat) -> None:
+        self.started_with[seat] = self.files[seat]
+        self.named[seat] = set(directives(self.files[seat]))
+
+    def restart(self, processes: list, seconds: float) -> None:
+        """End these processes, and start them again after so many seconds."""
+        for process in processes:
+            self.stop(process)
+        self.clock.sleep(seconds)
+        for process in processes:
+            self.start(process)
+
+
+class FakeHosts(Hosts):
+    """Those of a cluster."""
+
+    def __init__(self, environment: Environment, seed: int) -> None:
+        seats = (*environment.servers.nodes, *environment.servers.spares)
+        self.cluster = FakeCluster(seats, seed=seed)
+        for server in self.cluster.servers:
+            self.cluster.move(server, environment.addresses.endpoint(server.seat))
+            self.cluster.kill(server)
+        super().__init__(self.cluster.clock, {server.seat: server for server in self.cluster.servers})
+        self.kill = self.stop = self.cluster.kill
+        self.prober = self.cluster.prober()
 
     def start(self, server: FakeServer) -> None:
         """Start a server that does not run, if its file lets it."""
@@ -67,16 +90,7 @@ class FakeHosts:
         if not server.myself.replica and not server.owned and not len(server.store):
             server.settings["repl-diskless-sync-delay"] = ENDLESS
         server.passwords = dict.fromkeys(sorted(passwords_in(text)))
-        self.started_with[seat] = text
-        self.named[seat] = set(directives(text))
-
-    def restart(self, servers: list[FakeServer], seconds: float) -> None:
-        """End these servers, and start them again after so many seconds."""
-        for server in servers:
-            self.cluster.kill(server)
-        self.cluster.clock.sleep(seconds)
-        for server in servers:
-            self.start(server)
+        self.note_start(seat)
 
 
 def settings_in(text: str, product: str) -> dict[str, str]:

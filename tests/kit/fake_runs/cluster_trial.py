@@ -1,0 +1,122 @@
+"""`ClusterTrial`: what the judge has to know about clusters."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from redis.crc import key_slot
+from tests.kit.fake_cluster.admin import digest
+from tests.kit.fake_cluster.server import FakeServer
+from tests.kit.fake_runs.clients import Clients
+from tests.kit.fake_runs.edits import EDITS, NEW, SLOTS, Fields, environment_of
+from tests.kit.fake_runs.effects import Effect, Effects
+from tests.kit.fake_runs.hosts import FakeHosts, passwords_in, settings_in
+from tests.kit.fake_runs.judge import DEPLOY, Trial
+from tests.kit.fake_runs.site import FakeSession
+
+from shardwright.app.deploy.stages import Deploy
+from shardwright.app.request import Request
+from shardwright.model.run import Command
+
+
+class ClusterTrial(Trial):
+    """One case with a cluster.
+
+    Attributes:
+        open_slots: the slots that the first run has left open.
+        has_elections_off: whether it has left a server that can't be elected.
+    """
+
+    edits = EDITS
+
+    def set_up(self) -> None:
+        self.hosts = FakeHosts(environment_of(self.edit.before), seed=0)
+        self.cluster = self.hosts.cluster
+        self.clients = Clients(self.cluster, SLOTS, self.edit.passwords)
+        if not self.edit.bare:
+            # Shards are added later, so that the same slots move in both directions.
+            assert self._run({**self.edit.before, "shards": 3}, DEPLOY, Effects()) == ""
+            if "shards" in self.edit.before:
+                assert self._run(self.edit.before, DEPLOY, Effects()) == ""
+            self.clients.work()
+            assert self.clients.errors == {}
+            self.hosts.clock.sleep(0.1)
+            self.edit.incident(self.hosts)
+        elif self.edit.request.command is Command.APPLY:
+            Deploy(FakeSession(self.hosts, environment_of(self.edit.before), DEPLOY, Effects())).install()
+        self._copies = self._fewest_replicas()
+
+    def session(self, fields: Fields, request: Request, effects: Effects) -> FakeSession:
+        return FakeSession(self.hosts, environment_of(fields), request, effects)
+
+    def run_first(self) -> str:
+        failure = super().run_first()
+        self.open_slots = {slot for server in self.cluster.servers for slot in (*server.migrating, *server.importing)}
+        self.has_elections_off = any(s.settings["cluster-replica-no-failover"] == "yes" for s in self.cluster.servers)
+        return failure
+
+    def is_replaceable(self, victim: FakeServer) -> bool:
+        """If a shard had no replica before the run, the crash alone would have kept it down."""
+        return self._copies > 0 or bool(victim.copying.feeds)
+
+    def note_missing_writes(self, moment: str) -> None:
+        moved = {key for key in self.clients.misread if self._has_crashed and key_slot(key) in self.open_slots}
+        self._note("writes are missing in open slots", sorted(moved))
+        self.clients.misread -= moved
+        super().note_missing_writes(moment)
+
+    def rivals(self) -> list[str]:
+        claimed, rivals = 0, []
+        for server in self.cluster.servers:
+            if server.running and server.ok:
+                if claimed & server.owned:
+                    rivals.append(str(server.seat))
+                claimed |= server.owned
+        return rivals
+
+    def unlinked(self) -> list[str]:
+        """The replicas of primaries with slots that get no writes. No engine can copy a newer one."""
+        owners = {(server.id, server.version) for server in self.cluster.servers if server.owned}
+        replicas = [server for server in self.cluster.servers if (server.myself.primary_id, server.version) in owners]
+        return [str(server.seat) for server in replicas if not server.copying.up]
+
+    def victim(self) -> FakeServer:
+        effect = self.effects.fatal or Effect("", "")
+        touched = self.cluster[effect.seat] if effect.seat else None
+        shard = (touched.id, touched.myself.primary_id) if touched else ()
+        primaries = [server for server in self.cluster.servers if server.owned or server.importing]
+        primaries.sort(key=lambda server: (server.id not in shard, server.seat.host != effect.host))
+        return primaries[self.case.victim % len(primaries)]
+
+    def leftovers(self, fields: Fields) -> Iterator[str]:
+        """How the hosts differ from those of a first deploy of `fields`."""
+        environment = environment_of(fields)
+        wanted_files = FakeSession(self.hosts, environment, DEPLOY, Effects()).site.wanted
+        members = [server for server in self.cluster.servers if server.peers]
+        if len(members) != environment.spec.nodes_wanted or self._fewest_replicas() != environment.spec.replicas:
+            yield f"{len(members)} members, and a shard with {self._fewest_replicas()} replicas"
+        yield from (f"a note on {host}" for host in self.hosts.notes)
+        for server in members:
+            text = wanted_files[server.seat]
+            if self.hosts.files[server.seat] != text:
+                yield f"another file for {server.seat}"
+            if (server.product, server.version) != self.hosts.programs[server.seat.host]:
+                yield f"{server.version} on {server.seat}"
+            if server.migrating or server.importing or server.election.pause_until:
+                yield f"an open slot or a pause on {server.seat}"
+            if sum(not peer.handshake for peer in server.peers.values()) != len(members) - 1:
+                yield f"a former member in the view of {server.seat}"
+            # A run removes only the passwords that its file names.
+            unnamed = {digest(NEW)} - passwords_in(text) if self.case.reverted else set()
+            if set(server.passwords) - unnamed != passwords_in(text):
+                yield f"other passwords on {server.seat}"
+            for name, value in settings_in(text, server.product).items():
+                if name not in ("user", "requirepass") and server.settings.get(name) != value:
+                    yield f"{name} {server.settings.get(name)} on {server.seat}"
+
+    def _fewest_replicas(self) -> int:
+        primaries = [server for server in self.cluster.servers if server.owned]
+        return min(
+            (sum(s.copying.up and s.myself.primary_id == p.id for s in self.cluster.servers) for p in primaries),
+            default=0,
+        )

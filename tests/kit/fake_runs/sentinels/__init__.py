@@ -1,0 +1,1 @@
+"""Runs on fake Sentinels and single servers."""
