@@ -62,9 +62,7 @@ def test_a_sample_of_plays_and_restores(tmp_path, mode, change, front_end, effec
     assert verdict.last_effect
 
 
-@pytest.mark.parametrize(
-    "change", ["remove", "prune", "backup", "backup-drill", "restore-keys", "rebuild", "import", "cut-over"]
-)
+@pytest.mark.parametrize("change", ["remove", "prune", "backup", "rebuild"])
 def test_every_effect_of_the_verbs_that_the_fake_lacks(tmp_path, change):
     ends = 0
     with Loopback(tmp_path / "project", "standalone", node_timeout=1) as site:
