@@ -112,14 +112,14 @@ def keys_are_gone(project: Project) -> bool:
     return not project.all_answer() and not [*project.directory.rglob(f"{project.ports[0]}/appendonlydir")]
 
 
-BUFFERS, LISTS = "client-output-buffer-limit", "list-max-listpack-size"
+SCORES, LISTS = "oom-score-adj-values", "list-max-listpack-size"
 CASES = {
     "stopped server": Case("node-silent", stop_a_replica, VERIFY, "shardwright", Project.all_answer),
     "declared setting": Case(
         "drift-setting", set_live("appendfsync", "no"), DRIFT, "shardwright", as_before("appendfsync")
     ),
     "setting of several words": Case(
-        "drift-setting-undeclared", set_live(BUFFERS, "pubsub 1mb 1mb 1"), DRIFT, "shardwright", as_before(BUFFERS)
+        "drift-setting-undeclared", set_live(SCORES, "0 300 900"), DRIFT, "shardwright", as_before(SCORES)
     ),
     "setting that is empty": Case(
         "drift-setting-undeclared",
