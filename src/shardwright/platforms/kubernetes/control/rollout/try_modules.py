@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from contextlib import ExitStack
 
 from shardwright.errors import ApplyError
 from shardwright.model.progress import Progress, reporting
@@ -39,11 +40,13 @@ def try_modules(
 
 def _run_trial(api: Api, clock: Clock, spec: ClusterSpec, change: ObjectChange) -> tuple[Finding, ...]:
     end_trials(api, spec.name)
-    try:
-        with running_trial(api, trial_set(spec, change.manifest.text)) as owner:
-            result = _await_result(api, clock, spec, owner)
-    except Status as status:
-        return (_untried(spec, str(status)),)
+    with ExitStack() as trial:
+        # Only a rejected StatefulSet is a warning. A later error could hide modules that did not load.
+        try:
+            owner = trial.enter_context(running_trial(api, trial_set(spec, change.manifest.text)))
+        except Status as status:
+            return (_untried(spec, str(status)),)
+        result = _await_result(api, clock, spec, owner)
     if not result:
         return (_untried(spec, "it found no node, no image or no quota in time"),)
     if result != LOADED:
