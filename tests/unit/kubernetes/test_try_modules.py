@@ -1,0 +1,51 @@
+"""Which errors of the API server let a deploy go on without the trial of its modules."""
+
+from types import SimpleNamespace
+
+import pytest
+from tests.kit.fake_cluster.clock import VirtualClock
+
+from shardwright.model.progress import no_progress
+from shardwright.platforms.kubernetes.control.client.api import Status
+from shardwright.platforms.kubernetes.control.rollout import try_modules as trial
+
+SPEC = SimpleNamespace(name="cache", modules=["json.so"])
+NEW_SET = SimpleNamespace(fields=(), manifest=SimpleNamespace(kind="StatefulSet", text=""))
+
+
+class RejectingApi:
+    def __init__(self, rejected):
+        self._rejected = rejected
+
+    def _answer(self, request, answer):
+        if request == self._rejected:
+            raise Status(403, {"message": f"no {request}"}, request)
+        return answer
+
+    def path(self, kind):
+        return kind
+
+    def send(self, *_):
+        return self._answer("create", {"metadata": {"uid": "owner"}})
+
+    def objects(self, kind, _):
+        return self._answer(f"list {kind}", [])
+
+    def delete(self, *_):
+        return self._answer("delete", True)
+
+
+@pytest.fixture(autouse=True)
+def plain_manifest(monkeypatch):
+    monkeypatch.setattr(trial, "trial_set", lambda *_: {"metadata": {"name": "trial"}})
+
+
+def test_a_rejected_stateful_set_is_a_warning():
+    (warning,) = trial.try_modules(RejectingApi("create"), VirtualClock(), SPEC, [NEW_SET], no_progress)
+    assert warning.code == "modules-untried"
+
+
+@pytest.mark.parametrize("rejected", ["list Pod", "delete"])
+def test_a_later_error_stops_the_deploy(rejected):
+    with pytest.raises(Status, match=f"no {rejected}"):
+        trial.try_modules(RejectingApi(rejected), VirtualClock(), SPEC, [NEW_SET], no_progress)
