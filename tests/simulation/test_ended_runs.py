@@ -19,6 +19,8 @@ from shardwright.app.deploy.stages import Deploy
 from shardwright.modes.cluster.control import converge
 from shardwright.modes.cluster.control.migration import key_by_key
 from shardwright.modes.cluster.plan import release
+from shardwright.modes.replication.control import last_writes
+from shardwright.modes.security.control import tls_change
 from shardwright.modes.sentinel.control import fail_over
 from shardwright.modes.sentinel.control.ban_greetings import GreetingBan
 from shardwright.server.pending_settings import FileChange
@@ -31,6 +33,8 @@ BY_KEY, FIRST = "more shards, by key", "first deploy, Redis"
 def _no_limits_in_real_time(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(key_by_key, "FINISH_LIMIT", 3600)
     monkeypatch.setattr(converge, "FINISH_LIMIT", 3600)
+    monkeypatch.setattr(tls_change, "SWITCH_SECONDS", 3600)
+    monkeypatch.setattr(last_writes, "_renewing_pause", lambda *_: nullcontext())
 
 
 def unexcused(case: Case) -> dict[str, str]:
@@ -213,7 +217,7 @@ def test_it_notices_a_setting_that_a_killed_failover_leaves(monkeypatch) -> None
 def test_it_notices_a_single_server_that_starts_from_a_missing_append_only_file(monkeypatch) -> None:
     case = Case("single: append-only file on", 1, Way.KILL, Crash.BRIEF)
     assert unexcused(case) == {}
-    monkeypatch.setattr("tests.kit.fake_runs.sentinels.site.with_appendonly", lambda text, _value: text)
+    monkeypatch.setattr("shardwright.platforms.hosts.changes.plan.with_appendonly", lambda text, _value: text)
     assert "writes are lost" in unexcused(case)
 
 

@@ -9,11 +9,11 @@ from contextlib import suppress
 from dataclasses import replace
 
 import pytest
-from tests.kit.fake_cluster.admin import digest, login
 from tests.kit.fake_cluster.cluster import FakeCluster
 from tests.kit.fake_cluster.lock import FakeLock
 from tests.kit.fake_cluster.supervisor import FakeSupervisor
 from tests.kit.fake_cluster.transport import FakeTransport, Killed
+from tests.kit.fake_cluster.users import digest, login_error
 from tests.kit.simulation.simulations import judge, servers_for
 from tests.kit.simulation.strategies import BROKEN_CONNECTIONS, Fault, topology
 
@@ -81,9 +81,11 @@ def watch(cluster: FakeCluster, *, clients: tuple[str, ...] = ()) -> list[str]:
         for target in cluster.servers:
             for server in cluster.servers:
                 auth, user = server.settings["masterauth"], server.settings["masteruser"]
-                if login(target, user, auth) if auth else target.passwords:
+                if login_error(target.users, user, auth) if auth else target.passwords:
                     breaches.append(f"{cluster.clock.now():.3f}: {server.seat} can't log in at {target.seat}")
-            breaches.extend(f"{target.seat} refuses a client" for c in clients if login(target, "default", c))
+            breaches.extend(
+                f"{target.seat} refuses a client" for c in clients if login_error(target.users, "default", c)
+            )
 
     look()
     cluster.clock.every(0.001, look)
@@ -211,7 +213,7 @@ def test_the_next_run_changes_a_server_that_restarted_with_the_old_password() ->
     server = cluster.servers[4]
     cluster.kill(server)
     cluster.start(server)
-    assert login(server, "", NEW)
+    assert login_error(server.users, "", NEW)
     before = verify_only(cluster_topology(cluster), context(cluster, AFTER))
     assert "node-silent" in {f.code for f in before.report.findings if f.severity.value == "error"}
     proof, _ = run(cluster, AFTER)

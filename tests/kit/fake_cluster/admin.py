@@ -1,79 +1,51 @@
-"""Passwords and settings of a fake server: AUTH, ACL, CONFIG.
-
-The only user is `default`. It can have several passwords, which are stored as hashes. This is enough to test a password
-rotation.
-"""
+"""Users and settings of a fake server: AUTH, ACL, CONFIG."""
 
 from __future__ import annotations
 
-import hashlib
 from typing import TYPE_CHECKING
 
 from shardwright.model.wire import Reply, ReplyError
 
-from . import settings
+from . import settings, tls
 from .replies import OK, SYNTAX, arity
 from .session import Session
+from .users import User, login_error
 
 if TYPE_CHECKING:
     from .server import FakeServer
 
 
-def digest(password: str) -> str:
-    """The hash of a password, as in ACL rules."""
-    return hashlib.sha256(password.encode("utf-8", "surrogateescape")).hexdigest()
-
-
-def login(s: FakeServer, user: str, password: str) -> str:
-    """The error of a server for this login; empty if it succeeds. `user` is empty for an AUTH without a user name."""
-    if not s.passwords and not user:
-        return (
-            "ERR AUTH <password> called without any password configured for the default user. "
-            "Are you sure your configuration is correct?"
-        )
-    if user not in ("", "default") or (s.passwords and digest(password) not in s.passwords):
-        return "WRONGPASS invalid username-password pair or user is disabled."
-    return ""
-
-
 def auth(s: FakeServer, session: Session, argv: list[bytes]) -> Reply:
     """AUTH [user] password."""
     user, given = (b"", argv[1]) if len(argv) == 2 else (argv[1], argv[2])
-    refused = login(s, user.decode("utf-8", "replace"), given.decode("utf-8", "replace"))
+    refused = login_error(s.users, user.decode("utf-8", "replace"), given.decode("utf-8", "replace"))
     if refused:
         return ReplyError(refused)
-    session.logged_in = True
+    session.user, session.logged_in = user.decode() or "default", True
     return OK
 
 
 def acl(s: FakeServer, session: Session, argv: list[bytes]) -> Reply:
-    """ACL LIST, WHOAMI and SETUSER, only for the passwords of the default user."""
+    """ACL LIST, WHOAMI, DRYRUN and SETUSER."""
     sub = argv[1].decode("latin-1").lower()
     if sub == "whoami":
-        return b"default"
+        return session.user.encode()
     if sub == "list":
-        flags = ["nopass"] if not s.passwords else []
-        flags += ["sanitize-payload"] if (7, 2) <= s.number < (9, 0) else []
-        rules = ["on", *flags, *(f"#{held}" for held in s.passwords), "~*", "&*", "+@all"]
-        return [" ".join(["user", "default", *rules]).encode()]
-    if sub != "setuser" or argv[2:3] != [b"default"]:
+        flags = ["sanitize-payload"] if (7, 2) <= s.number < (9, 0) else []
+        return [user.line(*flags).encode() for _, user in sorted(s.users.items())]
+    if sub not in ("setuser", "dryrun"):
         return ReplyError(f"ERR unknown subcommand '{argv[1].decode('latin-1')}'. Try ACL HELP.")
-    for rule in (w.decode("utf-8", "replace") for w in argv[3:]):
-        if rule.startswith((">", "#")):
-            s.passwords.setdefault(digest(rule[1:]) if rule[0] == ">" else rule[1:])
-        elif rule.startswith(("<", "!")):
-            held = digest(rule[1:]) if rule[0] == "<" else rule[1:]
-            if held in s.passwords:
-                del s.passwords[held]
-            else:
-                return ReplyError(
-                    f"ERR Error in ACL SETUSER modifier '{rule}': "
-                    "The password you are trying to remove from the user does not exist"
-                )
-        elif rule in ("nopass", "resetpass"):
-            s.passwords.clear()
-        elif rule not in ("on", "~*", "&*", "+@all", "allkeys", "allchannels", "allcommands"):
-            return ReplyError(f"ERR Error in ACL SETUSER modifier '{rule}': Syntax error")
+    name, *words = (word.decode("utf-8", "replace") for word in argv[2:])
+    if sub == "dryrun":
+        return OK if s.users[name].may(tuple(words)) else f"User {name} has no permissions".encode()
+    for rule in words:
+        try:
+            s.users.setdefault(name, User(name)).change((rule,))
+        except KeyError:
+            return ReplyError(
+                f"ERR Error in ACL SETUSER modifier '{rule}': "
+                "The password you are trying to remove from the user does not exist"
+            )
     session.logged_in = True
     return OK
 
@@ -103,16 +75,27 @@ def _config_set(s: FakeServer, session: Session, given: list[str]) -> Reply:
         refused = settings.refusal(name, value, s.settings, s.product, s.version)
         if refused is not None:
             return ReplyError(refused)
+    if any(name in tls.FILES for name, _ in pairs):
+        identity = tls.loaded(s.cluster.files, s.seat.host, s.settings | dict(pairs))
+        if identity is None:
+            return ReplyError("ERR CONFIG SET failed - Unable to update TLS configuration. Check server logs.")
+        s.identity = identity
     for name, value in pairs:
         kept = settings.canonical(name)
-        if kept == "appendonly" and value == "yes" and s.settings[kept] != "yes":
+        if kept == "appendonly":
+            s.append()
+        if kept == "appendonly" and value == "yes" and not s.has_aof:
+            s.rewrite()
             s.rewriting_until = s.clock.now() + 0.3
         same = s.settings[kept] == value
         s.settings[kept] = settings.shown(kept, value)
         if kept == "cluster-announce-ip":
             s.myself.at = (value, *s.at[1:])
         if kept == "requirepass" and not same:
-            s.passwords = {digest(value): None} if value else {}
+            s.users["default"].require(value)
             session.logged_in = True
+    if any(name in ("tls-port", "tls-cluster") for name, _ in pairs):
+        s.identity = s.identity if s.tls_port else None
+        s.cluster.listen_for_tls(s)
     s.update_state()
     return OK

@@ -6,6 +6,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterable
+from functools import partial
 from typing import TYPE_CHECKING
 
 from .wire import Gossip, Kind, Link, Message, Peer
@@ -22,7 +23,7 @@ def message(s: FakeServer, kind: Kind, gossip: tuple[Gossip, ...] = (), **more: 
     own = s.myself
     lead = s.peers.get(own.primary_id or "") if own.replica else own
     told = lead or own
-    at = (own.at[0] or s.endpoint.host, s.endpoint.port, s.endpoint.bus_port)
+    at = (own.at[0] or s.endpoint.host, *s.at[1:])
     now = s.clock.now()
     forgotten = tuple(i for i, until in s.banned.items() if until > now) if s.banned and s.forgives else ()
     paused = bool(s.election.pause_until) and not own.replica
@@ -58,7 +59,7 @@ def carry(s: FakeServer, link: Link, what: Message, *, outbound: bool) -> None:
     """Send a message over a link. `outbound` means that `s` opened it, and not the receiver."""
     receiver = link.target if outbound else link.source
     if receiver is not None:
-        s.cluster.carry(s, receiver, link, outbound, lambda: receiver.receive(link, what, outbound=outbound))
+        s.cluster.carry(s, receiver, link, outbound, partial(receiver.receive, link, what, outbound=outbound))
 
 
 def close(link: Link | None) -> None:

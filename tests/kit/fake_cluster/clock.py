@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import heapq
 from collections.abc import Callable
+from functools import partial
 
 Action = Callable[[], None]
 
@@ -35,12 +36,11 @@ class VirtualClock:
 
     def every(self, seconds: float, action: Callable[[], bool | None]) -> None:
         """Schedule `action` repeatedly, with this many seconds in between, until it returns False."""
+        self.after(seconds, partial(self._repeat, seconds, action))
 
-        def tick() -> None:
-            if action() is not False:
-                self.after(seconds, tick)
-
-        self.after(seconds, tick)
+    def _repeat(self, seconds: float, action: Callable[[], bool | None]) -> None:
+        if action() is not False:
+            self.every(seconds, action)
 
     def run_until(self, moment: float, done: Callable[[], bool] | None = None) -> bool:
         """Let time pass until `moment`, or until `done` is true. Returns whether it is; False without `done`."""

@@ -8,12 +8,14 @@ tests/kit/README.md describes what is simulated.
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Mapping
+from functools import partial
 from itertools import count
 from random import Random
 from typing import Literal
 
 from shardwright.errors import ObservationError
 from shardwright.model.endpoint import Endpoint
+from shardwright.model.login import Login
 from shardwright.model.seat import Seat
 from shardwright.model.secret import Secret
 from shardwright.modes.cluster.topology import Topology
@@ -22,6 +24,7 @@ from shardwright.ports import Addresses
 from . import bus, gossip, instant, replication
 from .clock import VirtualClock
 from .server import FakeServer
+from .tls import Files
 from .transport import FakeProber, FakeTransport
 from .wire import Address, Link, Message, Peer
 
@@ -71,6 +74,7 @@ class FakeCluster:
         self.servers: list[FakeServer] = []
         self._on: dict[Seat, FakeServer] = {}
         self.neighbours: dict[Seat, FakeServer] = {}
+        self.files: Files = {}
         self.locked_by = ""
         self._places = count()
         self._instantly = instant.Instant(self)
@@ -122,7 +126,7 @@ class FakeCluster:
 
     def transport(self, password: Secret | None = None, addresses: Addresses | None = None) -> FakeTransport:
         """A `ports.Transport` to all servers. Tests can inject faults into it."""
-        return FakeTransport(self, password, addresses or self)
+        return FakeTransport(self, Login(password) if password else None, addresses or self)
 
     def prober(self) -> FakeProber:
         """The `ports.BusProber` for this network."""
@@ -254,6 +258,11 @@ class FakeCluster:
         other = self._at.get((at[0], at[2]))
         return other is not None and self.is_cut(server, other)
 
+    def listen_for_tls(self, server: FakeServer) -> None:
+        """A server has a new port for TLS, or announces another one of its two."""
+        self._at[server.endpoint.host, server.tls_port] = server
+        server.myself.at = (server.myself.at[0], *server.at[1:])
+
     def _listen(self, server: FakeServer) -> None:
         host, port, bus_port = server.at
         self._at[host, port] = self._at[host, bus_port] = server
@@ -277,17 +286,7 @@ class FakeCluster:
         when = max(self.clock.now() + self.delay(), link.woken[outbound])
         link.woken[outbound] = when
         receiver = link.target if outbound else link.source
-
-        def find_servers() -> None:
-            target_boot = link.target.boot if link.target else 0
-            if not link.open or link.boots != (link.source.boot, target_boot) or receiver is None:
-                return
-            if receiver.frozen:
-                receiver.inbox.append(action)
-            elif receiver.running:
-                action()
-
-        self.clock.after(when - self.clock.now(), find_servers)
+        self.clock.after(when - self.clock.now(), partial(_arrive, link, receiver, action))
 
     def carry(
         self, sender: FakeServer, receiver: FakeServer, link: Link, outbound: bool, action: Callable[[], None]
@@ -321,6 +320,16 @@ class FakeCluster:
         self._instantly.gone(server)
         if former != server.id:
             self._instantly.renamed(server, former)
+
+
+def _arrive(link: Link, receiver: FakeServer | None, action: Callable[[], None]) -> None:
+    target_boot = link.target.boot if link.target else 0
+    if not link.open or link.boots != (link.source.boot, target_boot) or receiver is None:
+        return
+    if receiver.frozen:
+        receiver.inbox.append(action)
+    elif receiver.running:
+        action()
 
 
 def _copy(peer: Peer) -> Peer:

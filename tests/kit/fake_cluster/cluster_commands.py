@@ -38,6 +38,8 @@ def run(s: FakeServer, session: Session, argv: list[bytes]) -> Answered:
         return arity(f"cluster|{sub}")
     if sub == "setslot" and s.confirms and (held := _held_back(s, session)) is not None:
         return held
+    if sub == "nodes" and s.settings.get("tls-cert-file") and not session.encrypted:
+        return reports.nodes(s, plain=True).encode()
     reply = handler(s, given)
     if sub in CHANGES and not isinstance(reply, ReplyError):
         s.cluster.changed(s)

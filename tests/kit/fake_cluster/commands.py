@@ -21,6 +21,7 @@ from shardwright.model.wire import Command, Reply, ReplyError
 from . import admin, cluster_commands, migration, replication, reports
 from .replies import NO_REPLICAS, NOT_INTEGER, OK, PENDING, SYNTAX, Answered, arity
 from .session import Session
+from .users import EVERYTHING, is_open
 
 if TYPE_CHECKING:
     from .server import FakeServer
@@ -53,8 +54,8 @@ def execute(s: FakeServer, session: Session, argv: list[bytes]) -> Answered:
         return ReplyError(f"ERR unknown command '{argv[0].decode('latin-1')}', with args beginning with: {rest}")
     if not spec.least <= len(argv) <= spec.most:
         return arity(name)
-    if s.passwords and not session.logged_in and name != "auth":
-        return ReplyError("NOAUTH Authentication required.")
+    if name != "auth" and (denial := _denied(s, session, argv)):
+        return denial
     if session.queued is not None and name != "exec":
         session.queued.append(argv)
         return b"QUEUED"
@@ -64,13 +65,22 @@ def execute(s: FakeServer, session: Session, argv: list[bytes]) -> Answered:
         if elsewhere is not None:
             return elsewhere
     if spec.writes:
-        if s.election.pause_until and not s.myself.replica:
+        if s.is_paused and not s.myself.replica:
             session.asking = asking
             return PENDING
         refused = _unwritable(s)
         if refused is not None:
             return refused
     return spec.run(s, session, argv)
+
+
+def _denied(s: FakeServer, session: Session, argv: list[bytes]) -> ReplyError | None:
+    if not session.logged_in and not is_open(s.users):
+        return ReplyError("NOAUTH Authentication required.")
+    user = s.users[session.user]
+    if user.rules != EVERYTHING and not user.may(tuple(word.decode("latin-1") for word in argv[:2])):
+        return ReplyError(f"NOPERM User {user.name} has no permissions to run the '{argv[0].decode().lower()}' command")
+    return None
 
 
 def _unwritable(s: FakeServer) -> ReplyError | None:
@@ -192,7 +202,9 @@ def _flush(s: FakeServer, _session: Session, argv: list[bytes]) -> Reply:
 
 
 def _function(s: FakeServer, _session: Session, argv: list[bytes]) -> Reply:
-    """FUNCTION FLUSH. There are never any functions, but the command is still replicated."""
+    """FUNCTION LIST and FLUSH. There are never any functions, but a flush is still replicated."""
+    if argv[1].upper() == b"LIST":
+        return []
     if [w.upper() for w in argv[1:]] not in ([b"FLUSH"], [b"FLUSH", b"SYNC"], [b"FLUSH", b"ASYNC"]):
         return SYNTAX
     replication.write(s, replication.NO_KEY)
@@ -242,7 +254,13 @@ def _info(s: FakeServer, _session: Session, argv: list[bytes]) -> Reply:
 
 
 def _client(s: FakeServer, _session: Session, argv: list[bytes]) -> Reply:
-    """CLIENT LIST TYPE MASTER: the link to the primary, if it is up."""
+    """CLIENT PAUSE of writes, UNPAUSE, and LIST TYPE MASTER: the link to the primary, if it is up."""
+    if argv[1].upper() == b"PAUSE":
+        s.paused_until = max(s.paused_until, s.clock.now() + int(argv[2]) / 1000)
+        return OK
+    if argv[1].upper() == b"UNPAUSE":
+        s.paused_until = 0.0
+        return OK
     if [w.upper() for w in argv[1:]] != [b"LIST", b"TYPE", b"MASTER"]:
         return SYNTAX
     link = s.copying.link
@@ -357,6 +375,8 @@ COMMANDS: dict[str, Spec] = {
     "config": Spec(admin.config, 2),
     "info": Spec(_info, 1),
     "client": Spec(_client, 2),
+    "bgsave": Spec(lambda s, *_: s.save().encode(), 1, 2),
+    "bgrewriteaof": Spec(lambda s, *_: s.rewrite().encode(), 1, 1),
     "module": Spec(_modules, 2, 2),
     "command": Spec(_command, 3),
     "role": Spec(_role, 1, 1),
@@ -383,7 +403,6 @@ READS: Final = frozenset(
         "wait",
         "auth",
         "info",
-        "client",
         "module",
         "command",
         "role",
@@ -427,6 +446,8 @@ def _changes(argv: Sequence[bytes]) -> bool:
     sub = argv[1].decode("latin-1").lower() if len(argv) > 1 else ""
     if name == "cluster":
         return sub not in CLUSTER_READS and tuple(argv[1:]) != (b"MIGRATION", b"STATUS")
-    if name in ("config", "acl"):
-        return sub not in ("get", "list", "whoami")
+    if name == "client":
+        return sub in ("pause", "unpause", "kill")
+    if name in ("config", "acl", "function"):
+        return sub not in ("get", "list", "whoami", "dryrun")
     return name not in READS

@@ -8,9 +8,10 @@ Real servers follow the same rules, and `tests/contract` checks that. Two of the
 
 from __future__ import annotations
 
+from functools import partial
 from typing import TYPE_CHECKING
 
-from . import beliefs, bus, failover
+from . import beliefs, bus, failover, replication, tls
 from .wire import Gossip, Kind, Link, Message, Peer
 
 if TYPE_CHECKING:
@@ -22,6 +23,10 @@ def cron(s: FakeServer) -> None:
     now, timeout = s.clock.now(), s.timeout
     handshake_limit = max(timeout, 1.0)
     suspected = False
+    if s.settings.get("cluster-link-sendbuf-limit") == "1":
+        for peer in s.peers.values():
+            bus.close(peer.link)
+            bus.close(peer.inbound)
     for peer in list(s.peers.values()):
         if peer.no_address:
             continue
@@ -78,12 +83,14 @@ def _watch(s: FakeServer, peer: Peer, now: float, timeout: float) -> bool:
 def connect(s: FakeServer, peer: Peer) -> None:
     """Open a link to the last known address of a peer."""
     target = s.cluster.listening(peer.at)
+    if target is not None and not tls.shake_hands(s.identity_for("tls-cluster"), target.identity_for("tls-cluster")):
+        target = None
     if target is None and not s.cluster.swallows(s, peer.at):
         peer.ping_sent = peer.ping_sent or s.clock.now()
         return
     link = peer.link = Link(s, target, peer, s.clock.now())
     if target is not None and not s.cluster.is_cut(s, target) and not s.cluster.is_cut(target, s):
-        s.cluster.later(link, True, lambda: _connected(s, link))
+        s.cluster.later(link, True, partial(_connected, s, link))
 
 
 def _connected(s: FakeServer, link: Link) -> None:
@@ -170,7 +177,7 @@ def _hear_ping(s: FakeServer, link: Link, node: Peer | None, sender: Peer | None
         if s.peers.get(what.id) is not None or what.id == s.id:
             known = s.peers.get(what.id)
             if known is not None and known.at != what.at:
-                _move(known, what)
+                _move(s, known, what)
             bus.forget(s, node)
             return
         del s.peers[node.id]
@@ -182,7 +189,7 @@ def _hear_ping(s: FakeServer, link: Link, node: Peer | None, sender: Peer | None
         bus.close(link)
         return
     if sender is not None and what.kind is Kind.PING and sender.at != what.at and node is None:
-        _move(sender, what)
+        _move(s, sender, what)
     if node is not None and what.kind is Kind.PONG:
         node.pong_received, node.ping_sent, node.heard = s.clock.now(), 0.0, s.clock.now()
         beliefs.clear_failure(s, node)
@@ -201,7 +208,9 @@ def _forget_too(s: FakeServer, what: Message) -> None:
             s.update_state()
 
 
-def _move(peer: Peer, what: Message) -> None:
+def _move(s: FakeServer, peer: Peer, what: Message) -> None:
+    if peer.id == s.myself.primary_id and peer.at[1] != what.at[1] and s.copying.link:
+        replication.close(s.copying.link)
     peer.at, peer.no_address = what.at, False
     bus.close(peer.link)
 

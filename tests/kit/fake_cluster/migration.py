@@ -13,9 +13,10 @@ from typing import TYPE_CHECKING
 from shardwright.model.slots import SLOT_COUNT, SlotSet, slot_of
 from shardwright.model.wire import Reply, ReplyError
 
-from . import admin, bus, replication
+from . import bus, replication
 from .replies import OK, SYNTAX
 from .session import Session
+from .users import is_open, login_error
 
 if TYPE_CHECKING:
     from .server import FakeServer
@@ -71,9 +72,9 @@ def _refused(
     s: FakeServer, target: FakeServer, keys: dict[bytes, bytes], user: str, password: str | None, *, replace: bool
 ) -> str | set[bytes]:
     """The error of the target server, or the keys that it rejects because it already has them."""
-    if target.passwords and password is None:
+    if not is_open(target.users) and password is None:
         return "NOAUTH Authentication required."
-    if password is not None and (words := admin.login(target, user, password)):
+    if password is not None and (words := login_error(target.users, user, password)):
         return words
     slot = slot_of(next(iter(keys)))
     owner = target.owner_of(slot)

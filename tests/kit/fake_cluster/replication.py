@@ -7,9 +7,10 @@ killed, but not if the host is lost. A former primary drops writes that its succ
 from __future__ import annotations
 
 from bisect import bisect_right
+from functools import partial
 from typing import TYPE_CHECKING
 
-from . import admin
+from .users import is_open, login_error
 
 if TYPE_CHECKING:
     from .server import FakeServer
@@ -102,7 +103,7 @@ class Copying:
 def apply(s: FakeServer, change: Change) -> None:
     """Apply a change to the keys."""
     key, value, ends = change
-    if change is NO_KEY:
+    if change == NO_KEY:
         return
     if change is FLUSH or (not key and value is None):
         s.store.clear()
@@ -126,7 +127,7 @@ def write(s: FakeServer, change: Change) -> None:
 def _kick(feed: Feed) -> None:
     if feed.online and feed.alive:
         sent = feed.primary.copying.offset
-        feed.primary.clock.after(feed.primary.cluster.delay(), lambda: _pump(feed, sent))
+        feed.primary.clock.after(feed.primary.cluster.delay(), partial(_pump, feed, sent))
 
 
 def _pump(feed: Feed, sent: int) -> None:
@@ -172,6 +173,8 @@ def connect(s: FakeServer) -> None:
     target = s.cluster.listening(primary.at, client=True)
     if target is None or s.cluster.is_cut(s, target) or s.cluster.is_cut(target, s):
         return
+    if not target.admits(primary.at[1], s.identity_for("tls-replication")):
+        return
     c.connecting = True
     boots = (s.boot, target.boot)
 
@@ -185,10 +188,16 @@ def connect(s: FakeServer) -> None:
     s.clock.after(s.cluster.delay(), greet)
 
 
+def _is_admitted(s: FakeServer, target: FakeServer) -> bool:
+    user, password = s.settings["masteruser"], s.settings["masterauth"]
+    if not password:
+        return is_open(target.users)
+    return not login_error(target.users, user, password) and target.users[user or "default"].may(("PSYNC",))
+
+
 def _synchronise(s: FakeServer, target: FakeServer) -> None:
     c, source = s.copying, target.copying
-    auth = s.settings["masterauth"]
-    if (target.passwords and not auth) or (auth and admin.login(target, s.settings["masteruser"], auth)):
+    if not _is_admitted(s, target):
         return
     if target is s or (target.myself.replica and not source.up):
         return
@@ -215,9 +224,9 @@ def _await_delay(feed: Feed) -> None:
     if primary.settings["repl-diskless-sync-max-replicas"] == "1":
         delay = "0"
     if delay != ENDLESS:
-        primary.clock.after(int(delay) + primary.cluster.delay(), lambda: _transfer(feed))
+        primary.clock.after(int(delay) + primary.cluster.delay(), partial(_transfer, feed))
     elif feed.alive:
-        primary.clock.after(1.0, lambda: _await_delay(feed))
+        primary.clock.after(1.0, partial(_await_delay, feed))
 
 
 def _format(s: FakeServer) -> int:
@@ -243,6 +252,8 @@ def _transfer(feed: Feed) -> None:
         if not feed.alive:
             return
         s.store.load(values, ends)
+        if not s.has_aof:
+            s.save()
         c.received += 200 + sum(map(len, values.values()))
         c.replid, c.replid2, c.second_offset, c.offset = history
         c.ends, c.changes, c.backlog_start = [], [], c.offset + 1
@@ -292,7 +303,7 @@ def lead(s: FakeServer) -> None:
     s.myself.replica, s.myself.primary_id = False, None
     c.replid2, c.second_offset, c.replid = c.replid, c.offset + 1, s.cluster.new_id()
     if s.arriving:
-        s.clock.after(0, lambda: trim(s))
+        s.clock.after(0, partial(trim, s))
 
 
 def trim(s: FakeServer) -> None:

@@ -6,6 +6,7 @@ from collections.abc import Mapping
 from functools import lru_cache
 from typing import TYPE_CHECKING
 
+from shardwright.model.endpoint import Endpoint
 from shardwright.model.slots import SlotSet
 
 from .wire import Peer
@@ -23,12 +24,12 @@ def ranges(slots: int) -> str:
     return "".join(f" {part}" for part in SlotSet(slots).ranges())
 
 
-def nodes(s: FakeServer) -> str:
-    """CLUSTER NODES."""
-    return "".join([node_line(s, peer) for peer in s.everyone])
+def nodes(s: FakeServer, *, plain: bool = False) -> str:
+    """CLUSTER NODES. With `plain`, it has the ports without TLS."""
+    return "".join([node_line(s, peer, plain=plain) for peer in s.everyone])
 
 
-def node_line(s: FakeServer, peer: Peer) -> str:
+def node_line(s: FakeServer, peer: Peer, *, plain: bool = False) -> str:
     """One line of CLUSTER NODES."""
     own = peer is s.myself
     role = "slave" if peer.replica else "master"
@@ -41,6 +42,8 @@ def node_line(s: FakeServer, peer: Peer) -> str:
         *(["noaddr"] if peer.no_address else []),
     ]
     host, port, bus_port = peer.at if not peer.no_address else ("", 0, 0)
+    if plain and (server := s.cluster.at(Endpoint(host, port, 0))):
+        port = server.endpoint.port
     lead = s.peers.get(peer.primary_id or "", s.myself) if peer.replica and peer.primary_id else peer
     sent = _ms(peer.ping_sent) if peer.ping_sent and not own else 0
     pong = _ms(peer.pong_received) if peer.pong_received else 0
@@ -129,16 +132,7 @@ def _memory(s: FakeServer) -> dict[str, object]:
 
 
 def _persistence(s: FakeServer) -> dict[str, object]:
-    return {
-        "loading": 0,
-        "rdb_bgsave_in_progress": 0,
-        "rdb_last_bgsave_status": "ok",
-        "aof_enabled": int(s.settings["appendonly"] == "yes"),
-        "aof_rewrite_in_progress": int(s.clock.now() < s.rewriting_until),
-        "aof_rewrite_scheduled": 0,
-        "aof_last_bgrewrite_status": "ok",
-        "aof_last_write_status": "ok",
-    }
+    return {**s.info_persistence(), "aof_rewrite_in_progress": int(s.clock.now() < s.rewriting_until)}
 
 
 def _replication(s: FakeServer) -> dict[str, object]:

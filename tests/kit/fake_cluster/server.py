@@ -8,14 +8,17 @@ persistence.
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping
+from functools import partial
 from typing import TYPE_CHECKING
 
 from shardwright.model.endpoint import Endpoint
 from shardwright.model.seat import Seat
 
-from . import admin, failover, gossip, replication
+from . import failover, gossip, replication, tls
+from .data_files import DataFiles
 from .settings import defaults
 from .store import Store
+from .users import only_default
 from .wire import Address, Link, Message, Peer
 
 if TYPE_CHECKING:
@@ -29,7 +32,7 @@ WRITABLE_DELAY = 2.0
 CRON = 0.1
 
 
-class FakeServer:
+class FakeServer(DataFiles):
     """One server.
 
     `FakeCluster` creates it. Tests may read its fields, but change it only with methods of the cluster.
@@ -61,8 +64,37 @@ class FakeServer:
 
     @property
     def at(self) -> Address:
-        """The IP address, client port and bus port on which it listens."""
-        return (self.endpoint.host, self.endpoint.port, self.endpoint.bus_port)
+        """Its IP address, client port and bus port. If the bus is encrypted, the client port is that for TLS."""
+        port = self.tls_port if self.settings.get("tls-cluster") == "yes" else self.endpoint.port
+        return (self.endpoint.host, port, self.endpoint.bus_port)
+
+    @property
+    def tls_port(self) -> int:
+        return int(self.settings.get("tls-port", 0))
+
+    def identity_for(self, links: str) -> tls.Identity | None:
+        """None unless the setting with this name encrypts its links."""
+        return self.identity if self.settings.get(links) == "yes" else None
+
+    def admits(self, port: int, client: tls.Identity | None) -> bool:
+        """Whether a client can connect to this port."""
+        if port == self.tls_port:
+            return tls.shake_hands(client, self.identity, mutual=self.settings["tls-auth-clients"] != "no")
+        return client is None and port == int(self.settings.get("port", port))
+
+    @property
+    def passwords(self) -> dict[str, None]:
+        """The hashes of those of the user `default`."""
+        return self.users["default"].hashes
+
+    @property
+    def keys(self) -> dict[bytes, bytes]:
+        return self.store.values()
+
+    @property
+    def is_paused(self) -> bool:
+        """Whether a manual failover or CLIENT PAUSE holds writes back."""
+        return bool(self.election.pause_until) or self.clock.now() < self.paused_until
 
     @property
     def announced(self) -> Address:
@@ -133,6 +165,7 @@ class FakeServer:
     def forget_everything(self) -> None:
         """Reset the server to an empty data directory: a new ID, no peers, no slots."""
         self.new_identity()
+        self.snapshot = self.aof = None
         self.dataset: dict[bytes, bytes] = {}
         self._expiries: dict[bytes, float] = {}
         self._new_process()
@@ -151,8 +184,8 @@ class FakeServer:
         self.settings = dict(self.config_file)
         if self.settings["cluster-announce-ip"]:
             self.myself.at = self.announced
-        given = self.settings["requirepass"]
-        self.passwords: dict[str, None] = {admin.digest(given): None} if given else {}
+        self.users = only_default(self.settings["requirepass"])
+        self.identity = tls.loaded(self.cluster.files, self.seat.host, self.settings)
         self.run_id = self.cluster.new_id()
         self.pid = 1000 + self.boot
         self.started = self.clock.now()
@@ -168,13 +201,16 @@ class FakeServer:
         self.migrations: list[SlotMigration] = []
         self.tasks: list[Task] = []
         self.arriving = 0
-        self.rewriting_until = 0.0
+        self.rewriting_until = self.paused_until = 0.0
 
     def start(self) -> None:
         """Start the process. It listens immediately."""
         self.boot += 1
         self.running, self.frozen, self.host_lost = True, False, False
         self._new_process()
+        self.append()
+        if self.tls_port:
+            self.cluster.listen_for_tls(self)
         now = self.clock.now()
         for peer in list(self.peers.values()):
             if peer.handshake:
@@ -186,7 +222,7 @@ class FakeServer:
         self._claim_what_it_holds()
         boot = self.boot
         if not self.cluster.instant:
-            self.clock.after(self.random.random() * CRON, lambda: self.clock.every(CRON, lambda: self._regular(boot)))
+            self.clock.after(self.random.random() * CRON, partial(self.clock.every, CRON, partial(self._regular, boot)))
         if self.myself.replica:
             self.clock.after(0.01, lambda: replication.connect(self))
 
@@ -206,8 +242,10 @@ class FakeServer:
                 self.store.drop_slot(slot)
 
     def stop(self) -> None:
-        """End the process. Keys are kept only with persistence."""
-        self.dataset = self.store.values() if self.settings["appendonly"] == "yes" else {}
+        """End the process. The next one starts with `dataset`, unless its host chooses a data file."""
+        if self.running:
+            self.append()
+        self.dataset = self.store.values() if self.has_aof else {}
         self._expiries = self.store.ends()
         self.running = False
         self.frozen = False

@@ -24,3 +24,5 @@ class Session:
     waiting_since: float | None = None
     held: Held | None = None
     queued: list[list[bytes]] | None = None
+    user: str = "default"
+    encrypted: bool = False

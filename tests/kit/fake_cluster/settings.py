@@ -6,8 +6,11 @@ Only settings that the simulation uses have an effect. All others are just store
 from __future__ import annotations
 
 import re
+import shlex
+from collections.abc import Mapping
+from functools import cache
 
-from shardwright.engines import engine_of, is_live
+from shardwright.engines import engine_of, is_live, tables_in
 from shardwright.engines.version import Version
 from shardwright.errors import SpecError
 
@@ -53,6 +56,25 @@ def defaults(product: str) -> dict[str, str]:
     return _COMMON | ({"repl-backlog-size": "10485760"} if product == "valkey" else {})
 
 
+@cache
+def lines_of(text: str) -> Mapping[str, str]:
+    """The values in a configuration file. The names of `user` and `sentinel` lines have two words."""
+    values: dict[str, str] = {}
+    for words in (shlex.split(line) for line in text.splitlines() if line[:1].isalpha()):
+        length = 2 if words[0] in ("user", "sentinel") else 1
+        values[" ".join(words[:length])] = " ".join(words[length:])
+    return values
+
+
+@cache
+def settings_in(text: str, product: str, version: str) -> Mapping[str, str]:
+    """The settings of a server that starts from this file."""
+    table = tables_in(product, Version.parse(version))[-1]
+    defaults = {name: directive.default or "" for name, directive in table.directives.items()}
+    lines = {name: value for name, value in lines_of(text).items() if " " not in name}
+    return {canonical(name): shown(name, value) for name, value in (*defaults.items(), *lines.items())}
+
+
 def canonical(name: str) -> str:
     """The name under which a setting is stored."""
     return _ALIASES.get(name.lower(), name.lower())
@@ -78,7 +100,8 @@ def refusal(name: str, value: str, settings: dict[str, str], product: str, versi
         return failed + "argument couldn't be parsed into an integer"
     if kept in _NUMBERS and int(value) < 0:
         return failed + "argument must be between 0 and 9223372036854775807 inclusive"
-    if _COMMON.get(kept, settings[kept]) in ("yes", "no") and value not in ("yes", "no"):
+    is_switch = _COMMON.get(kept, settings[kept]) in ("yes", "no") and kept != "tls-auth-clients"
+    if is_switch and value not in ("yes", "no"):
         return failed + "argument must be 'yes' or 'no'"
     return failed + "Invalid locale name" if is_unusable(kept, value) else None
 

@@ -14,7 +14,6 @@ from shardwright.errors import ObservationError
 from shardwright.model.endpoint import Endpoint
 from shardwright.model.login import Login
 from shardwright.model.seat import Seat
-from shardwright.model.secret import Secret
 from shardwright.model.slots import SLOT_COUNT
 from shardwright.model.wire import Answer, Command, Reply, ReplyError, Silence
 from shardwright.ports import Addresses, Unreachable
@@ -22,6 +21,7 @@ from shardwright.ports import Addresses, Unreachable
 from .commands import execute, is_effect, words
 from .replies import Later
 from .session import Session
+from .users import is_open
 
 if TYPE_CHECKING:
     from .cluster import FakeCluster
@@ -52,10 +52,10 @@ class FakeTransport:
     """A client for the servers of a `FakeCluster`. `addresses` knows where they are."""
 
     def __init__(
-        self, cluster: FakeCluster, password: Secret | None, addresses: Addresses, fate: _Fate | None = None
+        self, cluster: FakeCluster, login: Login | None, addresses: Addresses, fate: _Fate | None = None
     ) -> None:
         self._cluster = cluster
-        self._password = password
+        self._login = login
         self._addresses = addresses
         self._sessions: dict[Seat, tuple[int, Session]] = {}
         self._fate = fate or _Fate()
@@ -67,7 +67,7 @@ class FakeTransport:
 
     def logging_in_with(self, login: Login | None) -> FakeTransport:
         """Another transport with this login and new connections. Both share the count of effects and the faults."""
-        return FakeTransport(self._cluster, login.password if login else None, self._addresses, self._fate)
+        return FakeTransport(self._cluster, login, self._addresses, self._fate)
 
     def fail_before(self, number: int) -> None:
         """Raise `Killed` instead of effect `number`. The first one has the number 1."""
@@ -147,19 +147,24 @@ class FakeTransport:
             return self._silence(seat, "refused", "nothing listens on that port")
         boot, session = self._sessions.get(seat, (0, Session()))
         if boot != server.boot:
-            session = Session()
-            if self._password is not None:
-                reply = execute(server, session, [b"AUTH", b"default", self._password.reveal().encode()])
+            session = self._connect(seat, server)
+            if isinstance(session, Silence):
+                return session
+            if (login := self._login) is not None:
+                reply = execute(server, session, [*words(("AUTH", login.user or "default", login.password))])
                 if isinstance(reply, ReplyError):
                     return self._unauthorised(seat)
             self._sessions[seat] = (server.boot, session)
-        if not server.frozen and (session.logged_in or not server.passwords):
+        if not server.frozen and (session.logged_in or is_open(server.users)):
             if _only_counts(batch):
                 return _Call(server, session, [], _counts(server, batch))
             if [*batch[:2], batch[-1]] == _COUNT_ALL and _only_counts(batch[2:-1]):
                 counts = [len(server.store), *_counts(server, batch[2:-1])]
                 return _Call(server, session, [], [b"OK", *[b"QUEUED"] * len(counts), counts])
         return _Call(server, session, [[*words(command)] for command in batch])
+
+    def _connect(self, seat: Seat, server: FakeServer) -> Session | Silence:
+        return Session()
 
     def _answer(self, seat: Seat, call: _Call | Silence, timeout: float) -> Answer:
         if isinstance(call, Silence):

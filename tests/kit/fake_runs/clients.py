@@ -12,6 +12,7 @@ from tests.kit.fake_cluster.commands import execute
 from tests.kit.fake_cluster.replies import OK, Later
 from tests.kit.fake_cluster.server import FakeServer
 from tests.kit.fake_cluster.session import Session
+from tests.kit.fake_cluster.tls import Identity
 
 from shardwright.model.endpoint import Endpoint
 from shardwright.model.wire import ReplyError
@@ -27,6 +28,7 @@ class Clients:
         misread: the keys for which a read has returned anything else.
         errors: why keys were not served in the last round.
         resting: whether rounds are left out.
+        identity: what they use for TLS.
     """
 
     def __init__(self, cluster: FakeCluster, slots: Iterable[int], passwords: Iterable[str]) -> None:
@@ -39,6 +41,7 @@ class Clients:
         self.misread: set[bytes] = set()
         self.errors: dict[bytes, str] = {}
         self.resting = False
+        self.identity: Identity | None = None
 
     def work(self) -> None:
         """One round: read each key, then write it."""
@@ -69,6 +72,10 @@ class Clients:
             if key.endswith(b"patient"):
                 self._waiting[key] = value
 
+    def _connects(self, server: FakeServer) -> bool:
+        port = server.tls_port if self.identity else server.endpoint.port
+        return server.running and server.admits(port, self.identity)
+
     def _call(self, *words: bytes) -> object:
         """Ask the server that had the key last, as an open connection does. After an error, ask any that is ok."""
         key, asking = words[1], False
@@ -76,7 +83,7 @@ class Clients:
         if server is None or not server.running:
             server = next((other for other in self._cluster.servers if other.running and other.ok), None)
         for _ in range(5):
-            if server is None or not server.running:
+            if server is None or not self._connects(server):
                 reply = ReplyError("no server answers")
                 break
             session = Session()

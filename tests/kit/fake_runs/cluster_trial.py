@@ -2,21 +2,26 @@
 
 from __future__ import annotations
 
+import pickle
 from collections.abc import Iterator
+from dataclasses import replace
 
 from redis.crc import key_slot
-from tests.kit.fake_cluster.admin import digest
 from tests.kit.fake_cluster.server import FakeServer
+from tests.kit.fake_cluster.settings import settings_in
 from tests.kit.fake_runs.clients import Clients
-from tests.kit.fake_runs.edits import EDITS, NEW, SLOTS, Fields, environment_of
-from tests.kit.fake_runs.effects import Effect, Effects
-from tests.kit.fake_runs.hosts import FakeHosts, passwords_in, settings_in
-from tests.kit.fake_runs.judge import DEPLOY, Trial
+from tests.kit.fake_runs.edits import EDITS, SLOTS, Fields, environment_of
+from tests.kit.fake_runs.effects import Effect, Effects, identity_of
+from tests.kit.fake_runs.hosts import FakeHosts
+from tests.kit.fake_runs.judge import CONSENTS, DEPLOY, Trial
 from tests.kit.fake_runs.site import FakeSession
 
 from shardwright.app.deploy.stages import Deploy
 from shardwright.app.request import Request
 from shardwright.model.run import Command
+
+_DEPLOYED: dict[tuple, bytes] = {}
+"""Pickled hosts and clients. So what an idle cluster schedules must be no lambda."""
 
 
 class ClusterTrial(Trial):
@@ -30,24 +35,38 @@ class ClusterTrial(Trial):
     edits = EDITS
 
     def set_up(self) -> None:
-        self.hosts = FakeHosts(environment_of(self.edit.before), seed=0)
+        key = (type(self), repr(self.edit.before), self.edit.passwords, self.edit.bare)
+        if key not in _DEPLOYED:
+            self._deploy()
+            _DEPLOYED[key] = pickle.dumps((self.hosts, self.clients))
+        self.hosts, self.clients = pickle.loads(_DEPLOYED[key])
         self.cluster = self.hosts.cluster
-        self.clients = Clients(self.cluster, SLOTS, self.edit.passwords)
-        if not self.edit.bare:
-            # Shards are added later, so that the same slots move in both directions.
-            assert self._run({**self.edit.before, "shards": 3}, DEPLOY, Effects()) == ""
-            if "shards" in self.edit.before:
-                assert self._run(self.edit.before, DEPLOY, Effects()) == ""
-            self.clients.work()
-            assert self.clients.errors == {}
-            self.hosts.clock.sleep(0.1)
-            self.edit.incident(self.hosts)
-        elif self.edit.request.command is Command.APPLY:
-            Deploy(FakeSession(self.hosts, environment_of(self.edit.before), DEPLOY, Effects())).install()
+        self.edit.incident(self.hosts)
+        if self.edit.bare and self.edit.request.command is Command.APPLY:
+            Deploy(self.session(self.edit.before, DEPLOY, Effects())).install()
+        # Clients move to a second port only after the run that opens it.
+        after = environment_of(self.edit.after)
+        if not (after.spec.tls and after.spec.tls.plain):
+            self.clients.identity = identity_of(after)
         self._copies = self._fewest_replicas()
 
+    def _deploy(self) -> None:
+        before = self.edit.before
+        self.hosts = FakeHosts(environment_of(before), seed=0)
+        self.clients = Clients(self.hosts.cluster, SLOTS, self.edit.passwords)
+        if self.edit.bare:
+            return
+        # Shards are added later, so that the same slots move in both directions.
+        assert self._run({**before, "shards": 3}, DEPLOY, Effects()) == ""
+        if "shards" in before:
+            assert self._run(before, DEPLOY, Effects()) == ""
+        self.clients.identity = identity_of(environment_of(before))
+        self.clients.work()
+        assert self.clients.errors == {}
+        self.hosts.clock.sleep(0.1)
+
     def session(self, fields: Fields, request: Request, effects: Effects) -> FakeSession:
-        return FakeSession(self.hosts, environment_of(fields), request, effects)
+        return FakeSession(self.hosts, environment_of(fields), replace(request, allow=CONSENTS), effects)
 
     def run_first(self) -> str:
         failure = super().run_first()
@@ -85,33 +104,26 @@ class ClusterTrial(Trial):
         touched = self.cluster[effect.seat] if effect.seat else None
         shard = (touched.id, touched.myself.primary_id) if touched else ()
         primaries = [server for server in self.cluster.servers if server.owned or server.importing]
+        primaries = [server for server in primaries if server.running] or [*self.cluster.servers]
         primaries.sort(key=lambda server: (server.id not in shard, server.seat.host != effect.host))
         return primaries[self.case.victim % len(primaries)]
 
     def leftovers(self, fields: Fields) -> Iterator[str]:
         """How the hosts differ from those of a first deploy of `fields`."""
         environment = environment_of(fields)
-        wanted_files = FakeSession(self.hosts, environment, DEPLOY, Effects()).site.wanted
+        session = self.session(fields, DEPLOY, Effects())
         members = [server for server in self.cluster.servers if server.peers]
         if len(members) != environment.spec.nodes_wanted or self._fewest_replicas() != environment.spec.replicas:
             yield f"{len(members)} members, and a shard with {self._fewest_replicas()} replicas"
         yield from (f"a note on {host}" for host in self.hosts.notes)
         for server in members:
-            text = wanted_files[server.seat]
-            if self.hosts.files[server.seat] != text:
-                yield f"another file for {server.seat}"
-            if (server.product, server.version) != self.hosts.programs[server.seat.host]:
-                yield f"{server.version} on {server.seat}"
-            if server.migrating or server.importing or server.election.pause_until:
+            yield from (f"{difference} on {server.seat}" for difference in self.differences(server, session))
+            if server.migrating or server.importing or server.is_paused:
                 yield f"an open slot or a pause on {server.seat}"
             if sum(not peer.handshake for peer in server.peers.values()) != len(members) - 1:
                 yield f"a former member in the view of {server.seat}"
-            # A run removes only the passwords that its file names.
-            unnamed = {digest(NEW)} - passwords_in(text) if self.case.reverted else set()
-            if set(server.passwords) - unnamed != passwords_in(text):
-                yield f"other passwords on {server.seat}"
-            for name, value in settings_in(text, server.product).items():
-                if name not in ("user", "requirepass") and server.settings.get(name) != value:
+            for name, value in settings_in(session.site.wanted[server.seat], server.product, server.version).items():
+                if server.settings[name] != value and _matters(name, server):
                     yield f"{name} {server.settings.get(name)} on {server.seat}"
 
     def _fewest_replicas(self) -> int:
@@ -120,3 +132,12 @@ class ClusterTrial(Trial):
             (sum(s.copying.up and s.myself.primary_id == p.id for s in self.cluster.servers) for p in primaries),
             default=0,
         )
+
+
+def _matters(setting: str, server: FakeServer) -> bool:
+    """Whether it makes a difference if a server has another value than its file."""
+    if setting in ("cluster-port", "cluster-announce-bus-port"):
+        return int(server.settings[setting]) not in (0, server.endpoint.bus_port)
+    if setting in ("tls-ca-cert-file", "tls-cert-file", "tls-key-file", "tls-auth-clients"):
+        return bool(server.tls_port)
+    return setting != "requirepass"

@@ -8,8 +8,9 @@ from dataclasses import dataclass, field, replace
 from functools import cache, partial
 from pathlib import Path
 
+from tests.kit.fake_runs.certificates import certificates_by_step
 from tests.kit.fake_runs.drills import drill_a_host
-from tests.kit.fake_runs.hosts import FakeHosts
+from tests.kit.fake_runs.hosts import FakeHosts, Hosts
 from tests.kit.fake_runs.site import FakeMachine, FakeSession
 
 from shardwright.app.deploy.stages import apply, deploy
@@ -19,8 +20,10 @@ from shardwright.app.health.proof import prove
 from shardwright.app.power.restart import restart
 from shardwright.app.power.start import start
 from shardwright.app.power.stop import stop
+from shardwright.app.prune import prune
 from shardwright.app.reboot.resume import Task, earlier_turns
 from shardwright.app.reboot.rolling import RollingReboot
+from shardwright.app.remove import remove
 from shardwright.app.request import Request
 from shardwright.model.run import Command
 from shardwright.spec.load import loads
@@ -33,6 +36,9 @@ SHARES = (100, 30, 0)
 """The slots that a fourth shard gets from the others. A quarter of all would only repeat the same windows."""
 SLOTS = (0, 5362, 5461, 5462, 10922, 10923)
 """Where the clients have keys: in each shard, and in each window that moves."""
+FORMER_PROGRAMS = ("/opt/shardwright/valkey-9.1.1", "/opt/shardwright/valkey-9.1.0")
+_ROLES = ("app", "operator", "replication", "sentinel")
+_SECRETS = {"OLD": OLD, "NEW": NEW} | {role.upper(): f"the-long-password-of-the-role-{role}" for role in _ROLES}
 
 Fields = Mapping[str, object]
 
@@ -79,16 +85,29 @@ def hosts(count: int, ports: int = 2, leaving: int = 0) -> list[Fields]:
     ]
 
 
+def users(*roles: str) -> Fields:
+    return {"users": {role: {"role": role, "password": {"env": role.upper()}} for role in roles}}
+
+
 def environment_of(fields: Fields) -> Environment:
     """Three shards of two on three hosts, with these changes."""
     usual = {"name": "cache", "engine": VALKEY_9, "shards": 3, "replicas": 1, "hosts": hosts(3)}
     settings = {"cluster-node-timeout": int(NODE_TIMEOUT * 1000), **fields.get("settings", {})}
-    return _load(json.dumps({**usual, "security": {"password": {"env": "OLD"}}, **fields, "settings": settings}))
+    return load({**usual, "security": {"password": {"env": "OLD"}}, **fields, "settings": settings})
+
+
+def load(fields: Fields) -> Environment:
+    """The field `certificates`, which no spec has, is a key of `certificates_by_step`."""
+    spec = dict(fields)
+    step = spec.pop("certificates", "first")
+    return _load(json.dumps(spec), step)
 
 
 @cache
-def _load(text: str) -> Environment:
-    environment = Environment(Path("/nonexistent/cluster.yml"), loads(text, env={"OLD": OLD, "NEW": NEW})[0])
+def _load(text: str, step: str) -> Environment:
+    environment = Environment(Path("/nonexistent/cluster.yml"), loads(text, env=_SECRETS)[0])
+    if environment.spec.tls:
+        vars(environment)["certificates"] = certificates_by_step()[step]
     mode = environment.mode
     if environment.spec.shards == 4:
         quotas = (5462 - SHARES[0], 5461 - SHARES[1], 5461 - SHARES[2], sum(SHARES))
@@ -125,6 +144,25 @@ def _fail_over(fake: FakeHosts) -> None:
     fake.cluster.clock.sleep(3 * NODE_TIMEOUT)
 
 
+def _stop_all(fake: Hosts) -> None:
+    for process in fake.processes.values():
+        fake.stop(process)
+
+
+def _remove_all(fake: Hosts) -> None:
+    _stop_all(fake)
+    fake.files.clear()
+    fake.other_files.clear()
+
+
+def _leave_programs(fake: Hosts) -> None:
+    fake.unused = {host: [*FORMER_PROGRAMS] for host in fake.programs}
+
+
+def _new_certificates(old: str, new: str) -> Edit:
+    return Edit({"tls": True, "certificates": old}, {"certificates": new})
+
+
 VERBS = {
     Command.DEPLOY: deploy,
     Command.APPLY: apply,
@@ -132,12 +170,41 @@ VERBS = {
     Command.REBOOT: _reboot,
     Command.STOP: stop,
     Command.START: start,
+    Command.REMOVE: remove,
+    Command.PRUNE: prune,
     Command.DRILL: drill_a_host,
 }
 _BOTH = {"security": {"password": {"env": "NEW"}, "previous": {"env": "OLD"}}}
 _RETIRED = {"security": {"password": {"env": "NEW"}, "retired": {"env": "OLD"}}}
 _ONLY_NEW = {"security": {"password": {"env": "NEW"}}}
+_SNAPSHOTS, _AOF = ({"persistence": {"aof": aof, "save": ["3600 1"]}} for aof in (False, True))
+_PLAIN, _BESIDE, _ONLY_TLS = {"tls": False}, *({"tls": {"port_offset": 100, "plain": plain}} for plain in (True, False))
+_DOWN = "shardwright (start|deploy)"
+IN_ALL_MODES = {
+    "user of an application": Edit(change=users("app")),
+    "user turned off": Edit(users("app"), {"users": {"app": {"role": "none"}}}),
+    "new certificates": _new_certificates("first", "renewed"),
+    "new CA trusted": _new_certificates("renewed", "both CAs"),
+    "new CA used": _new_certificates("both CAs", "of the new CA"),
+    "old CA dropped": _new_certificates("of the new CA", "only the new CA"),
+    "setting of TLS": Edit({"tls": {"auth_clients": "yes"}}, {"tls": {"auth_clients": "no"}}),
+    "TLS on after a removal": Edit(change={"tls": True}, incident=_remove_all, reverts=False, way_out=_DOWN),
+    "TLS off after a removal": Edit({"tls": True}, _PLAIN, incident=_remove_all, reverts=False, way_out=_DOWN),
+    "append-only file off": Edit(_AOF, _SNAPSHOTS),
+    "append-only file on": Edit(_SNAPSHOTS, _AOF),
+    "stop": Edit(request=Request(Command.STOP), way_out="shardwright start"),
+    "start": Edit(request=Request(Command.START), incident=_stop_all, way_out=_DOWN),
+    "remove": Edit({"tls": True}, request=Request(Command.REMOVE), way_out=_DOWN),
+    "remove with data": Edit(request=Request(Command.REMOVE, delete_data="cache"), reverts=False, way_out=_DOWN),
+    "prune": Edit(request=Request(Command.PRUNE), incident=_leave_programs, reverts=False),
+}
 EDITS = {
+    **IN_ALL_MODES,
+    "users of the members": Edit(change=users("operator", "replication")),
+    "TLS on": Edit(_PLAIN, _BESIDE),
+    "TLS off": Edit(_BESIDE, _PLAIN),
+    "port without TLS closed": Edit(_BESIDE, _ONLY_TLS),
+    "port without TLS opened": Edit(_ONLY_TLS, _BESIDE),
     "first deploy, Valkey": Edit(bare=True, reverts=False),
     "first deploy, Redis": Edit({"engine": REDIS_7}, bare=True, reverts=False),
     "formed by apply": Edit(request=Request(Command.APPLY), bare=True, reverts=False),

@@ -10,12 +10,16 @@ from enum import StrEnum
 
 from tests.kit.fake_cluster.cluster import FakeCluster
 from tests.kit.fake_cluster.commands import is_effect
+from tests.kit.fake_cluster.server import FakeServer
+from tests.kit.fake_cluster.session import Session
+from tests.kit.fake_cluster.tls import Identity
 from tests.kit.fake_cluster.transport import FakeTransport, Killed
 
+from shardwright.app.environment import Environment
 from shardwright.errors import ApplyError, ObservationError
+from shardwright.model.login import Login
 from shardwright.model.seat import Seat
-from shardwright.model.secret import Secret
-from shardwright.model.wire import Command
+from shardwright.model.wire import Command, Silence
 
 
 class Way(StrEnum):
@@ -87,11 +91,19 @@ class Effects:
 
 
 class CountedTransport(FakeTransport):
-    """A transport whose effects count among those of a run."""
+    """A transport whose effects count among those of a run. It uses TLS as `environment` says."""
 
-    def __init__(self, cluster: FakeCluster, password: Secret | None, effects: Effects) -> None:
-        super().__init__(cluster, password, cluster)
-        self._effects = effects
+    def __init__(self, cluster: FakeCluster, environment: Environment, login: Login | None, effects: Effects) -> None:
+        super().__init__(cluster, login, environment.addresses)
+        self._environment, self._effects = environment, effects
+
+    def _connect(self, seat: Seat, server: FakeServer) -> Session | Silence:
+        tls, at = self._environment.spec.tls, self.endpoint(seat)
+        is_plain = tls is None or (tls.plain and not server.tls_port)
+        port, identity = (at.port, None) if is_plain else (at.peer_port, identity_of(self._environment))
+        if not server.admits(port, identity):
+            return self._silence(seat, "refused", "that port is closed, or TLS fails")
+        return Session(encrypted=not is_plain)
 
     def _begin(self, seat: Seat, batch: Sequence[Command], timeout: float, *, effect: bool):
         if not self._effects.reaches(seat.host):
@@ -106,6 +118,12 @@ class CountedTransport(FakeTransport):
         if not self._effects.reaches(seat.host):
             return self._silence(seat, "timed-out", f"no answer within {timeout:g} s")
         return call
+
+
+def identity_of(environment: Environment) -> Identity | None:
+    """That of a run. Its certificate has the same CA as those of the hosts."""
+    certificates = environment.certificates
+    return certificates and Identity(certificates.hosts["h1"].certificate, certificates.ca)
 
 
 def keywords(command: Command) -> str:

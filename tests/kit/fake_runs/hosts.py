@@ -2,56 +2,114 @@
 
 from __future__ import annotations
 
-import shlex
+from abc import ABC, abstractmethod
 from collections import defaultdict
-from functools import cache
+from functools import partial
 
-from tests.kit.fake_cluster.admin import digest
+from tests.kit.fake_cluster import tls
 from tests.kit.fake_cluster.clock import VirtualClock
 from tests.kit.fake_cluster.cluster import FakeCluster
+from tests.kit.fake_cluster.commands import execute
+from tests.kit.fake_cluster.data_files import DataFiles
 from tests.kit.fake_cluster.replication import ENDLESS, close_all
 from tests.kit.fake_cluster.server import FakeServer
-from tests.kit.fake_cluster.settings import defaults, is_unusable, shown
+from tests.kit.fake_cluster.session import Session
+from tests.kit.fake_cluster.settings import is_unusable, lines_of, settings_in
+from tests.kit.fake_cluster.users import users_in
 
 from shardwright.app.environment import Environment
 from shardwright.model.reboot import Note
 from shardwright.model.seat import Seat
+from shardwright.server.appendonly import SWITCHING
+from shardwright.server.pending_settings import added_settings
 
 
-class Hosts:
-    """Bare hosts. A process starts only from its file, with its host's program. Subclasses start, stop and kill it.
+class Hosts(ABC):
+    """Bare hosts. A process starts only from its file, with its host's program.
 
     Attributes:
         files: the text of each server's configuration file.
-        started_with: that text at its last start.
+        other_files: the certificates, guards and units.
+        started_with: a configuration's text at its last start.
         named: the directives that its files have had since.
         programs: product and version, by host.
+        unused: the directories of former programs, by host; the newest first.
+        waiting: the servers that their guard keeps down.
+        crashed: the processes that have not ended in order.
+        marked: those that have a data directory.
         boots: how often each host has rebooted.
         notes: what `reboot` keeps on the hosts.
     """
 
-    def __init__(self, clock: VirtualClock, processes: dict) -> None:
+    def __init__(self, clock: VirtualClock, processes: dict, other_files: tls.Files) -> None:
         self.clock, self.processes, self.prober = clock, processes, None
         self.files: dict[Seat, str] = {}
+        self.other_files = other_files
         self.started_with: dict[Seat, str] = {}
         self.named: dict[Seat, set[str]] = defaultdict(set)
         self.programs: dict[str, tuple[str, str]] = {}
+        self.unused: dict[str, list[str]] = {}
+        self.waiting: set[Seat] = set()
+        self.crashed: set[Seat] = set()
+        self.marked: set[Seat] = set()
         self.boots = dict.fromkeys(sorted(seat.host for seat in processes), 0)
         self.notes: dict[str, Note] = {}
+
+    @abstractmethod
+    def launch(self, process) -> bool:
+        """Run its guard once, and then the process. Returns False if it has to wait."""
+
+    @abstractmethod
+    def end(self, process, *, in_order: bool, host_lost: bool = False) -> None: ...
+
+    @abstractmethod
+    def is_replica(self, server) -> bool:
+        """Whether its disk says so."""
 
     def processes_on(self, host: str) -> list:
         return [process for seat, process in self.processes.items() if seat.host == host]
 
     def write(self, seat: Seat, text: str) -> None:
         self.files[seat] = text
-        self.named[seat] |= directives(text).keys()
+        self.named[seat] |= {*_directives(text), *added_settings(text)}
 
     def can_start(self, seat: Seat) -> bool:
-        return seat in self.files and not any(is_unusable(*line) for line in directives(self.files[seat]).items())
+        if seat not in self.files:
+            return False
+        lines = lines_of(self.files[seat])
+        if "tls-port" in lines and not tls.loaded(self.other_files, seat.host, lines):
+            return False
+        return not any(is_unusable(*line) for line in lines.items())
 
-    def note_start(self, seat: Seat) -> None:
+    def start(self, process) -> None:
+        """Start a process that does not run, if its files let it."""
+        if not process.running and process.seat not in self.waiting and self.can_start(process.seat):
+            self.waiting.add(process.seat)
+            self._try_start(process)
+
+    def _try_start(self, process) -> None:
+        seat = process.seat
+        if seat not in self.waiting:
+            return
+        if not self.launch(process):
+            self.clock.after(1.0, partial(self._try_start, process))
+            return
+        self.waiting.remove(seat)
+        self.crashed.discard(seat)
+        self.marked.add(seat)
         self.started_with[seat] = self.files[seat]
-        self.named[seat] = set(directives(self.files[seat]))
+        self.named[seat] = _directives(self.files[seat])
+
+    def kill(self, process, *, host_lost: bool = False) -> None:
+        self.waiting.discard(process.seat)
+        if process.running:
+            self.crashed.add(process.seat)
+            self.end(process, in_order=False, host_lost=host_lost)
+
+    def stop(self, process) -> None:
+        self.waiting.discard(process.seat)
+        if process.running:
+            self.end(process, in_order=True)
 
     def restart(self, processes: list, seconds: float) -> None:
         """End these processes, and start them again after so many seconds."""
@@ -63,7 +121,7 @@ class Hosts:
 
 
 class FakeHosts(Hosts):
-    """Those of a cluster."""
+    """Those of a cluster. Their guard chooses the data file, holds new servers, and keeps old snapshots from leading."""
 
     def __init__(self, environment: Environment, seed: int) -> None:
         seats = (*environment.servers.nodes, *environment.servers.spares)
@@ -71,43 +129,50 @@ class FakeHosts(Hosts):
         for server in self.cluster.servers:
             self.cluster.move(server, environment.addresses.endpoint(server.seat))
             self.cluster.kill(server)
-        super().__init__(self.cluster.clock, {server.seat: server for server in self.cluster.servers})
-        self.kill = self.stop = self.cluster.kill
+        super().__init__(
+            self.cluster.clock, {server.seat: server for server in self.cluster.servers}, self.cluster.files
+        )
         self.prober = self.cluster.prober()
 
-    def start(self, server: FakeServer) -> None:
-        """Start a server that does not run, if its file lets it."""
-        seat = server.seat
-        if server.running or not self.can_start(seat):
-            return
-        text = self.files[seat]
-        server.product, server.version = self.programs[seat.host]
+    def launch(self, server: FakeServer) -> bool:
+        text, program = self.files[server.seat], self.programs[server.seat.host]
+        may_lack_writes = server.seat in self.crashed and (SWITCHING in text or lines_of(text)["appendonly"] == "no")
+        if may_lack_writes and self._hands_over(server):
+            return False
+        settings = settings_in(with_newer_file(text, server), *program)
+        server.product, server.version = program
         server.number = tuple(int(part) for part in server.version.split(".")[:2])
-        server.config_file = settings_in(text, server.product)
+        server.config_file, server.dataset = dict(settings), server.saved_keys(settings)
         close_all(server)  # after a power cut, the new kernel resets the old connections
         self.cluster.start(server)
-        # Of all that the guard does, only this is played.
         if not server.myself.replica and not server.owned and not len(server.store):
             server.settings["repl-diskless-sync-delay"] = ENDLESS
-        server.passwords = dict.fromkeys(sorted(passwords_in(text)))
-        self.note_start(seat)
+        server.users = users_in(text)
+        return True
+
+    def _hands_over(self, server: FakeServer) -> bool:
+        for replica in self.cluster.servers:
+            if replica.running and replica.myself.primary_id == server.id and replica.copying.active:
+                execute(replica, Session(logged_in=True), [b"CLUSTER", b"FAILOVER", b"FORCE"])
+                return True
+        return False
+
+    def end(self, server: FakeServer, *, in_order: bool, host_lost: bool = False) -> None:
+        if in_order:
+            server.save_on_exit()
+        self.cluster.kill(server, host_lost=host_lost)
+
+    def is_replica(self, server: FakeServer) -> bool:
+        return server.myself.replica
 
 
-def settings_in(text: str, product: str) -> dict[str, str]:
-    """The settings of a server that starts from this file."""
-    return {**defaults(product), "locale-collate": "", "tcp-backlog": "511", **directives(text)}
+def with_newer_file(text: str, server: DataFiles) -> str:
+    """A configuration as the guard uses it: if a deploy may have switched between the data files, it loads the newer."""
+    lines, aof, snapshot = lines_of(text), server.aof, server.snapshot
+    if aof is None or not (SWITCHING in text or (lines["appendonly"] == "no" and lines.get("save"))):
+        return text
+    return text + ("appendonly no\n" if snapshot and int(snapshot.written) > int(aof.written) else "appendonly yes\n")
 
 
-def passwords_in(text: str) -> set[str]:
-    """The hashes of the passwords that it accepts."""
-    lines = directives(text)
-    if lines.get("user", "").startswith("default "):  # fake servers have no other user
-        return {rule[1:] for rule in lines["user"].split() if rule.startswith("#")}
-    return {digest(lines["requirepass"])} if "requirepass" in lines else set()
-
-
-@cache
-def directives(text: str) -> dict[str, str]:
-    """The values in a configuration file, as a server shows them."""
-    lines = (shlex.split(line) for line in text.splitlines() if line[:1].isalpha())
-    return {name: shown(name, " ".join(words)) for name, *words in lines}
+def _directives(text: str) -> set[str]:
+    return {name.split()[0] for name in lines_of(text)}

@@ -9,17 +9,19 @@ import re
 import signal
 from abc import ABC, abstractmethod
 from collections.abc import Iterator, Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from enum import StrEnum
 
 from tests.kit.fake_cluster.transport import Killed
-from tests.kit.fake_runs.edits import NODE_TIMEOUT, VERBS, Edit, Fields
+from tests.kit.fake_cluster.users import digest, users_in
+from tests.kit.fake_runs.edits import FORMER_PROGRAMS, NEW, NODE_TIMEOUT, VERBS, Edit, Fields
 from tests.kit.fake_runs.effects import Effects, Way
 from tests.kit.fake_runs.site import RESTART_SECONDS, FakeSession
 
 from shardwright.app.health.status import status
 from shardwright.app.request import Request
 from shardwright.errors import ShardwrightError
+from shardwright.model.hazard_kind import HazardKind
 from shardwright.model.run import Command
 
 WATCH = 8.0
@@ -27,6 +29,8 @@ WATCH = 8.0
 SERVED_LIMIT = 1.5 * NODE_TIMEOUT + 30
 REBOOT_SECONDS = 3 * NODE_TIMEOUT
 DEPLOY, START = Request(Command.DEPLOY), Request(Command.START)
+UNDONE_BY = {Command.STOP: START, Command.REMOVE: DEPLOY}
+CONSENTS = frozenset({HazardKind.SHORTENS_DURABILITY, HazardKind.STOPS_SERVERS})
 
 
 class Crash(StrEnum):
@@ -134,13 +138,27 @@ class Trial(ABC):
         session = self.session(fields, request, effects)
         try:
             with session.resources:
+                if session.verb.looks:
+                    session.look()
                 VERBS[request.command](session)
         except ShardwrightError as error:
             return f"{error.code}: {error.message}"
-        if request.command is Command.STOP:
-            return ", ".join(f"{seat} runs" for seat, process in self.hosts.processes.items() if process.running)
+        if request.command in (*UNDONE_BY, Command.PRUNE):
+            return ", ".join(self._undone_work(request))
         errors = [finding for finding in session.proof.report.findings if finding.severity.value == "error"]
         return "; ".join(f"{finding.code}: {finding.message}" for finding in errors)
+
+    def _undone_work(self, request: Request) -> Iterator[str]:
+        """These verbs have no proof."""
+        hosts = self.hosts
+        if request.command is Command.PRUNE:
+            yield from (f"{host} has {paths}" for host, paths in hosts.unused.items() if paths != [FORMER_PROGRAMS[0]])
+            return
+        yield from (f"{seat} runs" for seat, one in hosts.processes.items() if one.running or seat in hosts.waiting)
+        if request.command is Command.REMOVE:
+            yield from (f"the file {name} is left" for name in (*hosts.files, *hosts.other_files))
+        if request.deletes_data:
+            yield from (f"{seat} has data" for seat in sorted(hosts.marked))
 
     def _crash(self) -> None:
         self.clients.resting = True
@@ -178,13 +196,34 @@ class Trial(ABC):
         if request.command is Command.STOP and self.hosts.waiting:
             request = START
         failure = self._run(fields, request, Effects())
-        if request.command is Command.STOP:
-            failure = failure or self._run(fields, START, Effects())
+        if request.command in UNDONE_BY and not request.deletes_data:
+            failure = failure or self._run(fields, UNDONE_BY[request.command], Effects())
         self._note("the next run fails", failure)
-        if not failure:
+        if not failure and not request.deletes_data:
             self._require_service("after the next run", 1.0)
             self._note("writes are lost", self.clients.lost())
             self._note("something remains", [*self.leftovers(fields)])
+
+    def differences(self, process, session: FakeSession) -> Iterator[str]:
+        """How a member's file, program, certificates and users differ from those of a first deploy."""
+        seat, certificates = process.seat, session.environment.certificates
+        text = session.site.wanted[seat]
+        has_files = self.case.reverted or self.edit.request.command is not Command.APPLY
+        if has_files and self.hosts.files[seat] != text:
+            yield "another file"
+        if (process.product, process.version) != self.hosts.programs[seat.host]:
+            yield process.version
+        if process.identity != (certificates and (certificates.leaf(seat).pem, certificates.ca)):
+            yield "other certificates"
+        if not certificates and (seat.host, session.site.blueprints[seat.host].certificate) in self.hosts.other_files:
+            yield "an unused key"
+        # A run removes only the users and passwords that its file names.
+        for name, wanted in users_in(text).items():
+            user = process.users[name]
+            unnamed = {digest(NEW)} - wanted.hashes.keys() if self.case.reverted else set()
+            rest = replace(user, hashes=wanted.hashes, rules=user.rules if user.active else wanted.rules)
+            if user.hashes.keys() - unnamed != wanted.hashes.keys() or rest.line() != wanted.line():
+                yield user.line()
 
     def _require_service(self, moment: str, seconds: float = SERVED_LIMIT) -> None:
         deadline = self.clock.now() + seconds

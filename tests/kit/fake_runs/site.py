@@ -1,20 +1,26 @@
-"""The site, supervisor and session of a run on `Hosts`. The stages above them, and the files' texts, are real."""
+"""The site, supervisor and session of a run on `Hosts`. The jobs, and what they write to which file, are real."""
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection, Iterator
+from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass, replace
-from functools import partial
+from functools import cache, partial
+from types import SimpleNamespace
 
 from tests.kit.fake_cluster.reports import nodes
+from tests.kit.fake_runs.access import FakeAccess, HostsInTurn
+from tests.kit.fake_runs.bus_switch import follow_bus, renew_bus
 from tests.kit.fake_runs.effects import CountedTransport, Effects
 from tests.kit.fake_runs.hosts import Hosts
 
 from shardwright.app.environment import Environment
+from shardwright.app.hosts.pending_settings import PendingSettings
+from shardwright.app.hosts.removal import HostRemoval
+from shardwright.app.hosts.site import HostSite
 from shardwright.app.request import Request
 from shardwright.app.session import Session
-from shardwright.engines import Version, engine_of
+from shardwright.engines import Version
 from shardwright.errors import ApplyError, ShardwrightError
 from shardwright.model.disk import Disk
 from shardwright.model.reboot import BootState, Note
@@ -22,39 +28,40 @@ from shardwright.model.run import Command
 from shardwright.model.seat import Seat
 from shardwright.model.start_state import StartState
 from shardwright.modes.run_context import RunContext
-from shardwright.platforms.hosts.blueprint.model import Blueprint
+from shardwright.modes.security.control.tls_change import TlsChange
+from shardwright.platforms.hosts.changes.plan import Change, Stage
+from shardwright.platforms.hosts.changes.removal import unused_certificates
+from shardwright.platforms.hosts.control.host_access import HostInspection
 from shardwright.platforms.hosts.platform import HostsPlatform
-from shardwright.ports import Clock
-from shardwright.server.pending_settings import FileChange, added_settings
+from shardwright.ports import Clock, Transport
+from shardwright.server.pending_settings import BusSwitch
 from shardwright.server.start_lines import start_lines
 from shardwright.server.users import UserLines, with_users
 
 RESTART_SECONDS, BOOT_SECONDS = 0.5, 5.0
+_start_lines = cache(start_lines)
 
 
-class FakeSite:
+class FakeSite(HostsInTurn):
     """The `Site` and `Supervisor` of one run. Each change is one batch for each host."""
 
     def __init__(self, hosts: Hosts, environment: Environment, effects: Effects) -> None:
         self.hosts, self.environment, self.effects = hosts, environment, effects
         self._program = (environment.spec.engine.product.value, environment.spec.engine.version)
         self.wanted: dict[Seat, str] = {}
-        self.blueprints: dict[str, Blueprint] = {}
-        for host in environment.spec.hosts:
-            blueprint = self.blueprints[host.name] = next(iter(environment.blueprints.of(host).values()))
+        self.access = FakeAccess(hosts, environment, effects)
+        self.included = [HostInspection(host) for host in environment.spec.hosts]
+        self.blueprints, self.pending = self.access.blueprints, PendingSettings(self)
+        for blueprint in self.blueprints.values():
             contents = {file.path: file.content for file in blueprint.files}
             self.wanted |= {one.spoken_to: contents[one.config] for one in blueprint.instances}
-
-    def text_of(self, seat: Seat) -> str:
-        """The file that a process gets in this run, once nothing is pending."""
-        return self.wanted[seat]
 
     def _processes_on(self, host: str) -> list:
         return [process for process in self.hosts.processes_on(host) if process.seat in self.wanted]
 
     def look(self) -> None:
-        for host in self.blueprints:
-            self.effects.require(host)
+        for host in self.included:
+            self.access.look(host)
 
     inspect = look
 
@@ -68,8 +75,12 @@ class FakeSite:
     def catch_up(self) -> None:
         pass
 
-    def switches_together(self) -> bool:
-        return False
+    switches_together = HostSite.switches_together
+    save_settings = HostSite.save_settings
+    power = HostSite.power
+
+    def removal(self) -> HostRemoval:
+        return HostRemoval(self, left_out="")
 
     def expected_supervisor(self) -> FakeSite | None:
         return self if self.rewriting() and len(self.started()) == len(self.wanted) else None
@@ -81,7 +92,7 @@ class FakeSite:
         return [seat.name for seat in self.wanted if seat not in self.hosts.started_with]
 
     def needs_survey(self) -> bool:
-        return False  # the fake has no data files to compare
+        return False  # fake data files have no positions to compare
 
     def disks(self, stopped: Collection[Seat]) -> dict[Seat, Disk]:
         disks = {}
@@ -104,29 +115,36 @@ class FakeSite:
         for host in self.blueprints:
             if self.hosts.programs.get(host) != self._program:
                 self.effects.batch(host, "install", partial(self.hosts.programs.update, {host: self._program}))
-        self.save_settings(())
+        self.look()
+        for host in self.included:
+            host.deferred = host.wanted().deferred
+        self.change("Write files", lambda host: self.pending.hold_back(host, host.wanted().of(Stage.FILES)))
         before_start()
         for host in self.blueprints:
             if stopped := [server.seat for server in self._processes_on(host) if not server.running]:
                 self.effects.batch(host, "start", partial(self.start_all, stopped))
 
-    def save_settings(self, names: Collection[str] | None = None) -> None:
-        engine, version = engine_of(self._program[0]), Version.parse(self._program[1])
+    def follow_bus(self, switch: BusSwitch) -> None:
         for host in self.blueprints:
-            texts = {}
-            for server in self._processes_on(host):
-                before, wanted = self.hosts.files.get(server.seat, ""), self.text_of(server.seat)
-                text = FileChange(before, wanted, engine, version, server.running).text(names)
-                if text != before:
-                    texts[server.seat] = text
-            if texts:
-                self.effects.batch(host, "write files", partial(self._write, texts))
+            write_files = partial(self.access.apply, host, self.pending._awaiting_bus.get(host, ()))
+            self.effects.batch(host, "follow the bus", partial(follow_bus, self.hosts, host, switch, write_files))
+
+    def renew_bus(self, limits: Mapping[Seat, str]) -> None:
+        for host in self.blueprints:
+            self.effects.batch(host, "renew the bus", partial(renew_bus, self.hosts, host, limits))
 
     def outside_findings(self, report: object) -> tuple[()]:
         return ()
 
     def finish(self, proof: object) -> None:
-        """Nothing waits for the proof."""
+        def deferred_files(host: HostInspection) -> Sequence[Change]:
+            if not host.deferred:
+                return ()
+            self.access.look(host)
+            return host.wanted(settled=True).of(Stage.FILES)
+
+        self.change("Remove certificates", lambda host: unused_certificates(*host.blueprint_and_state))
+        self.change("Finish configuration", deferred_files)
 
     def healing(self) -> None:
         """Servers stay on their hosts."""
@@ -137,7 +155,7 @@ class FakeSite:
                 server.pid,
                 replaced=(server.product, server.version) != self._program,
                 rewritten=self.hosts.started_with[server.seat] != self.wanted[server.seat],
-                lines=start_lines(self.wanted[server.seat]),
+                lines=_start_lines(self.wanted[server.seat]),
                 named=frozenset(self.hosts.named[server.seat]),
             )
             for server in self.hosts.processes.values()
@@ -165,12 +183,11 @@ class FakeSite:
     def _write(self, texts: dict[Seat, str]) -> None:
         for seat, text in texts.items():
             self.hosts.write(seat, text)
-            self.hosts.named[seat].update(added_settings(text))
 
     def start_all(self, seats: list[Seat]) -> None:
         for seat in seats:
             self.hosts.start(self.hosts.processes[seat])
-            if not self.hosts.processes[seat].running:
+            if not self.hosts.can_start(seat):
                 raise ApplyError("start-failed", f"{seat} does not start", hint="read its log")
 
     def _restart(self, seat: Seat) -> None:
@@ -224,21 +241,45 @@ class FakeSession(Session):
         platform = HostsPlatform(_no_socket, prober=hosts.prober, supervisor=site, brings_files=is_deploy)
         super().__init__(environment, platform, request, warn=len, records=False, installed=site, run_id="run")
         self.hosts, self.effects = hosts, effects
+        if site is not None:
+            site.session = self
 
     @property
     def clock(self) -> Clock:
         return self.hosts.clock
 
     def open_transport(self, login) -> CountedTransport:
-        return CountedTransport(self.hosts.cluster, login.password if login else None, self.effects)
+        return CountedTransport(self.hosts.cluster, self.environment, login, self.effects)
 
     @contextmanager
     def context(self) -> Iterator[RunContext]:
         with super().context() as context:
             yield replace(context, clock=self.clock)
 
-    def _tls_change(self, transport: object) -> None:
-        """Fake clusters have no TLS."""
+    @property
+    def tls(self) -> SimpleNamespace | None:
+        return SimpleNamespace(served=self._served) if self.environment.spec.tls else None
+
+    def _served(self, seats: Collection[Seat]) -> dict[Seat, str]:
+        processes = [self.hosts.processes[seat] for seat in seats if self.effects.reaches(seat.host)]
+        return {one.seat: one.identity.certificate for one in processes if one.running and one.identity}
+
+    def _renewal(self, transport: Transport):
+        renewal = super()._renewal(transport)
+        return renewal and replace(renewal, clock=self.clock)
+
+    def _configurations(self) -> dict[Seat, Mapping[str, str]]:
+        """Parsing them would take a tenth of each case."""
+        kept = vars(self.environment)
+        if "configurations" not in kept:
+            kept["configurations"] = self.environment.blueprints.configurations()
+        return kept["configurations"]
+
+    def _tls_change(self, transport: Transport) -> TlsChange | None:
+        if self.verb.only_reads:
+            return None
+        wanted, served = self._configurations, self.tls and self._served
+        return TlsChange(transport, self.clock, wanted, transport.close, served, self.platform.writes_files)
 
 
 def _no_socket(seat: Seat, *_: object) -> None:

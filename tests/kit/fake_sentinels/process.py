@@ -5,18 +5,17 @@ Commands arrive at once. Callbacks are methods and partials, so that a whole dep
 
 from __future__ import annotations
 
-import shlex
 from collections import deque
 from collections.abc import Callable, Mapping
 from functools import cache, partial
 from random import Random
 
-from tests.kit.fake_cluster.admin import digest
+from tests.kit.fake_cluster import tls
 from tests.kit.fake_cluster.clock import VirtualClock
 from tests.kit.fake_cluster.replies import PENDING
-from tests.kit.fake_sentinels.users import User
+from tests.kit.fake_cluster.settings import lines_of
+from tests.kit.fake_cluster.users import User, is_open, login_error, users_in
 
-from shardwright.engines.acl_roles import split_rules
 from shardwright.model.seat import Seat
 from shardwright.model.wire import ReplyError
 
@@ -28,19 +27,22 @@ _WITH_SUBCOMMANDS = frozenset({"acl", "client", "config", "sentinel"})
 
 
 class Network:
-    """The processes by address, running or not, and the certificate files by host and path."""
+    """The processes by address, running or not, and the files of their hosts."""
 
     def __init__(self, seed: int = 0) -> None:
         self.clock, self.random = VirtualClock(), Random(seed)
         self.processes: dict[Address, Process] = {}
-        self.certificates: dict[tuple[str, str], str] = {}
+        self.files: tls.Files = {}
 
     def new_id(self) -> str:
         return f"{self.random.getrandbits(160):040x}"
 
-    def connect(self, at: Address, user: str = "", password: str = "") -> Connection:
-        """A connection that has tried this login. It is closed if nothing listens."""
-        connection = Connection(self.processes.get(at))
+    def connect(self, at: Address, identity: tls.Identity | None, user: str = "", password: str = "") -> Connection:
+        """A connection that has tried this login. It is closed if nothing listens, or TLS fails."""
+        process = self.processes.get(at)
+        connection = Connection(process)
+        if connection.open and not tls.shake_hands(identity, process.identity, mutual=process.checks_clients):
+            connection.close()
         if password:
             connection.is_refused = connection.call("AUTH", *filter(None, (user, password))) != "OK"
         return connection
@@ -54,7 +56,7 @@ class Connection:
         self.subscriber: Callable[[str], object] | None = None
         self.name, self.user, self.is_refused, self.is_subscribed = "", "default", False, False
         if self.open:
-            self.logged_in = process.is_open
+            self.logged_in = is_open(process.users)
             process.connections.append(self)
 
     def __enter__(self) -> Connection:
@@ -106,12 +108,13 @@ class Process:
         self.running, self.pid = True, self.pid + 1
         self.run_id, self.started = self.network.new_id(), self.clock.now()
         self.users = users_in(text)
-        self.load_certificate(lines_of(text).get("tls-cert-file", ""))
+        self.load_certificates(lines_of(text))
         self.load(text)
         self.later(self.network.random.random() * self.PERIOD, self._repeat)
 
-    def load_certificate(self, path: str) -> None:
-        self.certificate = self.network.certificates.get((self.seat.host, path), "")
+    def load_certificates(self, settings: Mapping[str, str]) -> None:
+        self.identity = tls.loaded(self.network.files, self.seat.host, settings)
+        self.checks_clients = settings.get("tls-auth-clients") != "no"
 
     def kill(self) -> None:
         self.running = False
@@ -134,16 +137,12 @@ class Process:
         self.tick()
         self.later(self.PERIOD, self._repeat)
 
-    @property
-    def is_open(self) -> bool:
-        return self.users["default"].open and self.users["default"].active
-
     def execute(self, client: Connection, words: Words) -> object:
         method, length = _method_of(type(self), words[:2])
         if method is None:
             return ReplyError(f"ERR unknown command '{words[0]}'")
         if words[0] != "AUTH":
-            if not client.logged_in and not self.is_open:
+            if not client.logged_in and not is_open(self.users):
                 return ReplyError("NOAUTH Authentication required.")
             if not self.users[client.user].may(words):
                 return ReplyError(f"NOPERM User {client.user} has no permissions to run the '{words[0]}' command")
@@ -153,19 +152,17 @@ class Process:
         return method(self, client, *words[length:])
 
     def do_auth(self, client: Connection, *login: str) -> object:
-        name, password = ("default", *login)[-2:]
-        if len(login) == 1 and self.users[name].open:
-            return ReplyError("ERR AUTH <password> called without any password configured for the default user.")
-        if name not in self.users or not self.users[name].accepts(password):
-            return ReplyError("WRONGPASS invalid username-password pair or user is disabled.")
-        client.user, client.logged_in = name, True
+        name, password = ("", *login)[-2:]
+        if error := login_error(self.users, name, password):
+            return ReplyError(error)
+        client.user, client.logged_in = name or "default", True
         return "OK"
 
     def do_ping(self, _client: Connection) -> object:
         return "PONG"
 
     def do_acl_list(self, _client: Connection) -> object:
-        return [str(user) for _, user in sorted(self.users.items())]
+        return [user.line() for _, user in sorted(self.users.items())]
 
     def do_acl_setuser(self, _client: Connection, name: str, *rules: str) -> object:
         self.users.setdefault(name, User(name)).change(rules)
@@ -206,26 +203,3 @@ class Process:
 def _method_of(kind: type, words: Words) -> tuple[Callable | None, int]:
     length = 2 if words[0].lower() in _WITH_SUBCOMMANDS else 1
     return getattr(kind, "_".join(("do", *words[:length])).lower().replace("-", "_"), None), length
-
-
-@cache
-def lines_of(text: str) -> Mapping[str, str]:
-    """The values in a configuration file. The names of `user` and `sentinel` lines have two words."""
-    values: dict[str, str] = {}
-    for words in (shlex.split(line) for line in text.splitlines() if line[:1].isalpha()):
-        length = 2 if words[0] in ("user", "sentinel") else 1
-        values[" ".join(words[:length])] = " ".join(words[length:])
-    return values
-
-
-def users_in(text: str) -> dict[str, User]:
-    """The users of a process that starts from this file."""
-    lines = lines_of(text)
-    password = f"#{digest(lines['requirepass'])}" if "requirepass" in lines else "nopass"
-    users = {}
-    for directive, rules in {"user default": f"on {password} ~* &* +@all", **lines}.items():
-        if directive.startswith("user "):
-            user = User(directive.removeprefix("user "))
-            user.change(split_rules(rules))
-            users[user.name] = user
-    return users

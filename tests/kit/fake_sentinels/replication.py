@@ -31,9 +31,9 @@ class Replication:
     def advance(self) -> None:
         """The primary has something new for its replicas."""
         self.offset += 50
-        self.server.later(DELAY, self._send)
+        self.server.later(DELAY, self.send)
 
-    def _send(self) -> None:
+    def send(self) -> None:
         for replica in self.replicas:
             if replica.up and replica.offset != self.offset and not replica.server.is_paused:
                 replica.receive()
@@ -63,11 +63,12 @@ class Replication:
             self._connect()
         if self.source and not self.up:
             self._synchronise(self.source)
-        self._send()
+        self.send()
 
     def _connect(self) -> None:
         settings = self.server.settings
-        with self.server.network.connect(self.primary, settings["masteruser"], settings["masterauth"]) as link:
+        login = settings["masteruser"], settings["masterauth"]
+        with self.server.network.connect(self.primary, self.server.identity, *login) as link:
             if link.is_refused or link.call("PING") != "PONG" or not link.process.users[link.user].may(("PSYNC",)):
                 return
         source = link.process.replication
@@ -85,7 +86,7 @@ class Replication:
                 return
             self.receive()
             if not self.server.has_aof:
-                self.server.do_bgsave(None)
+                self.server.save()
         self.history, self.former_history, self.forked = source.history, source.former_history, source.forked
         self.up = self.has_copied = True
         source.server.later(DELAY, source.tick)

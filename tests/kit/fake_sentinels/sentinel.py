@@ -4,8 +4,9 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 
+from tests.kit.fake_cluster.settings import lines_of
 from tests.kit.fake_sentinels.member import Member
-from tests.kit.fake_sentinels.process import Connection, Process, Words, lines_of
+from tests.kit.fake_sentinels.process import Connection, Process, Words
 from tests.kit.fake_sentinels.watch import Watch
 
 from shardwright.model.wire import ReplyError
@@ -38,6 +39,9 @@ class Sentinel(Process):
         super().kill()
         self._disconnect()
 
+    def forget_everything(self) -> None:
+        self.id, self.epoch, self.watch = "", 0, None
+
     def _disconnect(self, kinds: Words = ("master", "slave", "sentinel")) -> None:
         for member in self.watch.members if self.watch else ():
             if member.kind in kinds:
@@ -45,9 +49,10 @@ class Sentinel(Process):
 
     def connect(self, member: Member) -> Connection:
         if member.kind == "sentinel":
-            return self.network.connect(member.at, self.settings["sentinel-user"], self.settings["sentinel-pass"])
-        options = self.watch.options
-        return self.network.connect(member.at, options.get("auth-user", ""), options.get("auth-pass", ""))
+            login = self.settings["sentinel-user"], self.settings["sentinel-pass"]
+        else:
+            login = self.watch.options.get("auth-user", ""), self.watch.options.get("auth-pass", "")
+        return self.network.connect(member.at, self.identity, *login)
 
     def execute(self, client: Connection, words: Words) -> object:
         if self.watch is None and client.logged_in and words[0] == "SENTINEL" and words[1] in _NEED_A_WATCH:

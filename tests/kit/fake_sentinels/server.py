@@ -3,36 +3,26 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from functools import cache
 from hashlib import sha1
-from typing import NamedTuple
 
-from tests.kit.fake_cluster import settings
+from tests.kit.fake_cluster import settings, tls
+from tests.kit.fake_cluster.data_files import DataFiles
 from tests.kit.fake_cluster.replies import NO_REPLICAS, PENDING
-from tests.kit.fake_sentinels.process import Address, Connection, Process, lines_of
+from tests.kit.fake_sentinels.process import Address, Connection, Process
 from tests.kit.fake_sentinels.replication import Replication
 
-from shardwright.engines import Version, tables_in
 from shardwright.model.wire import ReplyError
 
 
-class DataFile(NamedTuple):
-    written: float
-    keys: Mapping[str, str]
-
-
-class Server(Process):
+class Server(Process, DataFiles):
     """These outlast the process: its data files, and the primary that CONFIG REWRITE has saved."""
 
     PERIOD = 1.0
-    snapshot: DataFile | None = None
-    aof: DataFile | None = None
     saved_primary: Address | None = None
 
     def load(self, text: str) -> None:
-        self.settings = dict(settings_in(text, self.product, self.version))
-        file = self.aof if self.has_aof else self.snapshot
-        self.keys = dict(file.keys) if file else {}
+        self.settings = dict(settings.settings_in(text, self.product, self.version))
+        self.keys = self.saved_keys(self.settings)
         self.paused_until, self.rewrites = 0.0, 0
         self.replication = Replication(self, self.saved_primary)
         self.append()
@@ -45,21 +35,16 @@ class Server(Process):
         self.replication.close()
 
     def stop(self) -> None:
-        if self.settings["save"] and self.settings["shutdown-on-sigterm"] != "nosave":
-            self.do_bgsave(None)
+        self.replication.send()
+        self.save_on_exit()
         self.kill()
 
-    @property
-    def has_aof(self) -> bool:
-        return self.settings["appendonly"] == "yes"
+    def forget_everything(self) -> None:
+        self.snapshot = self.aof = self.saved_primary = None
 
     @property
     def is_paused(self) -> bool:
         return self.clock.now() < self.paused_until
-
-    def append(self) -> None:
-        if self.has_aof:
-            self.aof = DataFile(self.clock.now(), dict(self.keys))
 
     def do_get(self, _client: Connection, key: str) -> object:
         return self.keys.get(key)
@@ -185,10 +170,10 @@ class Server(Process):
                 return ReplyError(refusal)
         for name, value in values.items():
             if name == "requirepass" and value != self.settings[name]:
-                self.users["default"].change(("resetpass", f">{value}"))
-            if name == "tls-cert-file":
-                self.load_certificate(value)
+                self.users["default"].require(value)
             self.settings[name] = settings.shown(name, value)
+        if values.keys() & {*tls.FILES, "tls-auth-clients"}:
+            self.load_certificates(self.settings)
         self.append()
         return "OK"
 
@@ -196,28 +181,14 @@ class Server(Process):
         self.saved_primary = self.replication.primary
         return "OK"
 
-    def do_bgsave(self, _client: Connection | None, *_schedule: str) -> object:
-        self.snapshot = DataFile(self.clock.now(), dict(self.keys))
-        return "Background saving started"
+    def do_bgsave(self, _client: Connection, *_schedule: str) -> object:
+        return self.save()
 
     def do_bgrewriteaof(self, _client: Connection) -> object:
-        self.aof, self.rewrites = DataFile(self.clock.now(), dict(self.keys)), self.rewrites + 1
-        return "Background append only file rewriting started"
+        return self.rewrite()
 
     def info_memory(self) -> Mapping[str, object]:
         return {"used_memory": 2_000_000, "maxmemory": self.settings["maxmemory"]}
-
-    def info_persistence(self) -> Mapping[str, object]:
-        saved = self.snapshot or DataFile(self.started, {})
-        idle = ("loading", "rdb_bgsave_in_progress", "aof_rewrite_in_progress", "aof_rewrite_scheduled")
-        return {
-            **dict.fromkeys(idle, 0),
-            **dict.fromkeys(("rdb_last_bgsave_status", "aof_last_bgrewrite_status", "aof_last_write_status"), "ok"),
-            "rdb_changes_since_last_save": int(saved.keys != self.keys),
-            "rdb_last_save_time": int(saved.written),
-            "aof_enabled": int(self.has_aof),
-            "aof_rewrites": self.rewrites,
-        }
 
     def info_stats(self) -> Mapping[str, object]:
         return {"total_net_repl_input_bytes": int(self.replication.has_copied)}
@@ -227,14 +198,3 @@ class Server(Process):
 
     def info_keyspace(self) -> Mapping[str, object]:
         return {"db0": f"keys={len(self.keys)},expires=0,avg_ttl=0"} if self.keys else {}
-
-
-@cache
-def settings_in(text: str, product: str, version: str) -> Mapping[str, str]:
-    """The settings of a server that starts from this file."""
-    table = tables_in(product, Version.parse(version))[-1]
-    defaults = {name: directive.default or "" for name, directive in table.directives.items()}
-    lines = {name: value for name, value in lines_of(text).items() if " " not in name}
-    return {
-        settings.canonical(name): settings.shown(name, value) for name, value in (*defaults.items(), *lines.items())
-    }

@@ -7,6 +7,7 @@ from functools import lru_cache
 
 from tests.kit.failures.effects import is_read
 from tests.kit.fake_cluster.commands import words
+from tests.kit.fake_cluster.tls import Identity
 from tests.kit.fake_cluster.transport import LATENCY
 from tests.kit.fake_runs.effects import Effect, Effects, keywords
 from tests.kit.fake_sentinels.process import Connection, Network, Words
@@ -18,7 +19,15 @@ from shardwright.ports import Addresses
 
 
 class Transport:
-    def __init__(self, network: Network, addresses: Addresses, login: Login | None, effects: Effects) -> None:
+    def __init__(
+        self,
+        network: Network,
+        addresses: Addresses,
+        login: Login | None,
+        effects: Effects,
+        identity: Identity | None = None,
+    ) -> None:
+        self._identity = identity
         self._network, self.endpoint, self._effects = network, addresses.endpoint, effects
         self._login = (login.user, login.password.reveal()) if login else ()
         self._connections: dict[Seat, Connection] = {}
@@ -50,7 +59,9 @@ class Transport:
         connection = self._connections.get(seat)
         if connection is None or not connection.open:
             at = self.endpoint(seat)
-            connection = self._connections[seat] = self._network.connect((at.host, at.port), *self._login)
+            connection = self._connections[seat] = self._network.connect(
+                (at.host, at.port), self._identity, *self._login
+            )
         if not self._effects.reaches(seat.host) or not connection.open or connection.is_refused:
             return replies
         changes = [command for command in batch if not _is_read(command)]

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 from functools import partial
 
+from tests.kit.fake_cluster.tls import Identity
 from tests.kit.fake_runs.sentinels.hosts import SentinelHosts
 from tests.kit.fake_sentinels.process import Address, Connection
 
@@ -26,6 +27,7 @@ class SentinelClients:
         self.misread: set[str] = set()
         self.errors: dict[str, str] = {}
         self.resting = False
+        self.identity: Identity | None = None
 
     def work(self) -> None:
         if self.resting:
@@ -79,7 +81,7 @@ class SentinelClients:
         return self._connect(self._address) if self._address else Connection(None)
 
     def _connect(self, at: Address) -> Connection:
-        connection = self._hosts.network.connect(at)
+        connection = self._hosts.network.connect(at, self.identity)
         for password in self._passwords:
             connection.call("AUTH", password)
         return connection

@@ -4,13 +4,14 @@ from __future__ import annotations
 
 from functools import partial
 
+from tests.kit.fake_cluster import tls
 from tests.kit.fake_cluster.replication import ENDLESS
+from tests.kit.fake_cluster.settings import lines_of
+from tests.kit.fake_runs.hosts import with_newer_file
 from tests.kit.fake_sentinels.member import NEVER
-from tests.kit.fake_sentinels.process import Address, lines_of
+from tests.kit.fake_sentinels.process import Address
 from tests.kit.fake_sentinels.sentinel import Sentinel
 from tests.kit.fake_sentinels.server import Server
-
-from shardwright.server.appendonly import SWITCHING
 
 DOWN_AFTER = "down-after-milliseconds"
 NOBODY = ("127.0.0.1", 0)
@@ -30,7 +31,7 @@ class Guard:
         server = self._server
         if self._sentinels and not server.saved_primary and not self._settle_role():
             return False
-        server.start(self._text + self._newer_file(), *program)
+        server.start(with_newer_file(self._text, server), *program)
         if server.saved_primary:
             self._hold = UNSYNCED if server.keys else EMPTY
             self._usual = {name: server.settings[name] for name in self._hold}
@@ -78,16 +79,10 @@ class Guard:
         watch.start_failover(forced=True)
 
     def _ask(self, at: Address, *words: str) -> object:
-        lines = lines_of(self._text)
-        with self._server.network.connect(at, lines.get("masteruser", ""), lines.get("masterauth", "")) as connection:
+        lines, network = lines_of(self._text), self._server.network
+        identity = tls.loaded(network.files, self._server.seat.host, lines)
+        with network.connect(at, identity, lines.get("masteruser", ""), lines.get("masterauth", "")) as connection:
             return connection.call(*words)
-
-    def _newer_file(self) -> str:
-        """The line that makes a server load its newer data file, if a deploy may have switched between them."""
-        lines, aof, snapshot = lines_of(self._text), self._server.aof, self._server.snapshot
-        if aof is None or not (SWITCHING in self._text or (lines["appendonly"] == "no" and lines.get("save"))):
-            return ""
-        return "appendonly no\n" if snapshot and int(snapshot.written) > int(aof.written) else "appendonly yes\n"
 
     def _release(self) -> None:
         server = self._server

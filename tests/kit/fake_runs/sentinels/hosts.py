@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-from functools import partial
-
 from tests.kit.fake_runs.hosts import Hosts
 from tests.kit.fake_runs.sentinels.guard import Guard
 from tests.kit.fake_sentinels.process import Network, Process
@@ -15,7 +13,7 @@ from shardwright.model.seat import Seat
 
 
 class SentinelHosts(Hosts):
-    """`voters` has the Sentinels that the guard of each host knows. `waiting` has the servers that it keeps down."""
+    """`voters` has the Sentinels that the guard of each host knows."""
 
     def __init__(self, *environments: Environment) -> None:
         self.network = Network()
@@ -27,39 +25,24 @@ class SentinelHosts(Hosts):
                 kind = Server if seat in topology.all_servers else Sentinel
                 if seat not in processes:
                     processes[seat] = kind(self.network, seat, (at.host, at.port))
-        super().__init__(self.network.clock, processes)
+        super().__init__(self.network.clock, processes, self.network.files)
         self.servers = [one for one in processes.values() if isinstance(one, Server)]
         self.sentinels = [one for one in processes.values() if isinstance(one, Sentinel)]
         self.voters: dict[str, list[Sentinel]] = {}
-        self.waiting: set[Seat] = set()
-        self.crashed: set[Seat] = set()
 
-    def kill(self, process: Process, *, host_lost: bool = False) -> None:
-        self.waiting.discard(process.seat)
-        if process.running:
-            self.crashed.add(process.seat)
-            process.kill()
-
-    def stop(self, process: Process) -> None:
-        self.waiting.discard(process.seat)
-        if process.running:
-            process.stop()
-
-    def start(self, process: Process) -> None:
-        if not process.running and process.seat not in self.waiting and self.can_start(process.seat):
-            self.waiting.add(process.seat)
-            self._try_start(process)
-
-    def _try_start(self, process: Process) -> None:
+    def launch(self, process: Process) -> bool:
         seat = process.seat
-        if seat not in self.waiting:
-            return
         text, program = self.files[seat], self.programs[seat.host]
         if isinstance(process, Sentinel):
             process.start(text, *program)
-        elif not Guard(process, text, self.voters[seat.host], has_crashed=seat in self.crashed).try_start(program):
-            self.clock.after(1.0, partial(self._try_start, process))
-            return
-        self.waiting.remove(seat)
-        self.crashed.discard(seat)
-        self.note_start(seat)
+            return True
+        return Guard(process, text, self.voters[seat.host], has_crashed=seat in self.crashed).try_start(program)
+
+    def end(self, process: Process, *, in_order: bool, host_lost: bool = False) -> None:
+        if in_order:
+            process.stop()
+        else:
+            process.kill()
+
+    def is_replica(self, server: Server) -> bool:
+        return bool(server.saved_primary)

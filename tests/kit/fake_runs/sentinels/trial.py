@@ -7,17 +7,16 @@ from collections.abc import Iterator
 from dataclasses import replace
 from functools import cache
 
-from tests.kit.fake_cluster.admin import digest
-from tests.kit.fake_runs.edits import NEW, VERBS, Edit, Fields
-from tests.kit.fake_runs.effects import Effects
-from tests.kit.fake_runs.judge import DEPLOY, Crash, Trial
+from tests.kit.fake_cluster.settings import lines_of, settings_in
+from tests.kit.fake_runs.edits import VERBS, Edit, Fields
+from tests.kit.fake_runs.effects import Effects, identity_of
+from tests.kit.fake_runs.judge import CONSENTS, DEPLOY, Crash, Trial
 from tests.kit.fake_runs.sentinels.clients import SentinelClients
 from tests.kit.fake_runs.sentinels.edits import SENTINEL_EDITS, environment_of
 from tests.kit.fake_runs.sentinels.hosts import SentinelHosts
 from tests.kit.fake_runs.sentinels.site import SentinelSession
-from tests.kit.fake_sentinels.process import lines_of, users_in
 from tests.kit.fake_sentinels.sentinel import Sentinel
-from tests.kit.fake_sentinels.server import Server, settings_in
+from tests.kit.fake_sentinels.server import Server
 
 from shardwright.app.request import Request
 from shardwright.model.hazard_kind import HazardKind
@@ -40,7 +39,7 @@ class SentinelTrial(Trial):
         self.hosts, self.clients = pickle.loads(_deployed(self.case.edit))
 
     def session(self, fields: Fields, request: Request, effects: Effects) -> SentinelSession:
-        consents = {HazardKind.SHORTENS_DURABILITY, HazardKind.STOPS_SERVERS}
+        consents = {*CONSENTS}
         if _is_single(self.edit):
             consents.add(HazardKind.RESTARTS_WITHOUT_REPLICA)
         return SentinelSession(self.hosts, environment_of(fields), replace(request, allow=frozenset(consents)), effects)
@@ -85,31 +84,15 @@ class SentinelTrial(Trial):
     def leftovers(self, fields: Fields) -> Iterator[str]:
         session = self.session(fields, DEPLOY, Effects())
         topology = session.mode.topology
-        has_files = self.case.reverted or self.edit.request.command is not Command.APPLY
         yield from (f"a note on {host}" for host in self.hosts.notes)
         for seat in (*topology.nodes, *topology.sentinels):
             process, text = self.hosts.processes[seat], session.site.wanted[seat]
-            differences = [*self._other_users(process, text)]
-            if has_files and self.hosts.files[seat] != text:
-                differences.append("another file")
-            if (process.product, process.version) != self.hosts.programs[seat.host]:
-                differences.append(process.version)
-            if session.tls and session.environment.certificates.leaf(seat).certificate not in process.certificate:
-                differences.append("another certificate")
+            differences = [*self.differences(process, session)]
             if isinstance(process, Server):
                 differences += _of_server(process, text, len(topology.nodes))
             else:
                 differences += _of_sentinel(process, text, topology)
             yield from (f"{difference} on {seat}" for difference in differences)
-
-    def _other_users(self, process: Server | Sentinel, text: str) -> Iterator[str]:
-        """A run removes only the users and passwords that its file names."""
-        for name, wanted in users_in(text).items():
-            user = process.users[name]
-            unnamed = {digest(NEW)} - wanted.hashes if self.case.reverted else set()
-            rules = user.rules if user.active else wanted.rules
-            if str(replace(user, hashes=user.hashes - unnamed, rules=rules)) != str(wanted):
-                yield str(user)
 
 
 def _is_single(edit: Edit) -> bool:
@@ -150,11 +133,13 @@ def _deployed(name: str) -> bytes:
         session = SentinelSession(hosts, environment_of(edit.before), DEPLOY, Effects())
         VERBS[Command.DEPLOY](session)
         assert session.proof.report.healthy, session.proof.report.findings
+        clients.identity = identity_of(session.environment)
         clients.work()
         assert clients.errors == {}
         hosts.clock.sleep(60)
         for server in hosts.servers:
             if server.running and not server.has_aof:
-                server.do_bgsave(None)
+                server.save()
         edit.incident(hosts)
+        clients.identity = identity_of(environment_of(edit.after))
     return pickle.dumps((hosts, clients))
