@@ -12,7 +12,7 @@ from tests.kit.hosts.lab_cluster import Deployed
 from tests.kit.lab import Lab, LabHost
 from tests.kit.loopback.blueprint_site import connect
 from tests.kit.projects.environments import CANARY, client
-from tests.kit.waiting import wait_for
+from tests.kit.waiting import await_replication, wait_for
 
 pytestmark = [pytest.mark.lab, pytest.mark.timeout(600)]
 UNIT = "shardwright-trial@6379"
@@ -30,7 +30,8 @@ def shard(lab: Lab, tmp_path_factory: pytest.TempPathFactory) -> list[LabHost]:
     done = cluster.run()
     assert done.proved, done
     with client(cluster.hosts[0].address, 6379).client() as primary:
-        assert (primary.set("{b}", 1), primary.wait(1, 4000)) == (True, 1)
+        primary.set("{b}", 1)
+        await_replication(primary, 1)
     return [host for host in cluster.hosts if client(host.address, 6379).dbsize()]
 
 

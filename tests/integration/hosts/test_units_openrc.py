@@ -15,7 +15,7 @@ from tests.kit.failures.oom_killer import kill_for_memory, pid_of
 from tests.kit.lab.lab import Lab, LabHost
 from tests.kit.loopback.blueprint_site import connect
 from tests.kit.projects.specs import NASTY
-from tests.kit.waiting import wait_for
+from tests.kit.waiting import await_replication, wait_for
 
 from shardwright.app.environment import topology_of
 from shardwright.model.secret import Secret
@@ -109,7 +109,7 @@ def await_replica(primary: redis.Redis, replica: redis.Redis) -> None:
 def confirm_keys(primary: redis.Redis, tag: str) -> None:
     """Write 500 keys that the replica has, too."""
     assert primary.mset({f"{{{tag}}}{n}": n for n in range(500)})
-    assert primary.execute_command("WAIT", 1, 8000) == 1
+    await_replication(primary, 1)
 
 
 @pytest.mark.long
