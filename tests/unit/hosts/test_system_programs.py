@@ -28,7 +28,8 @@ readlink rm rmdir sha256sum sleep sort stat stty sync tail timeout touch tr unam
 NEED_NO_CHECK = {
     "the shell": "sh break cd command continue done echo eval exec exit export false fi for kill printf pwd read return set "
     "shift test trap true ulimit umask unset wait",
-    "functions that Python adds": "interpreters sums resume_new start_new stop_new stamp switch_servers write_files",
+    "functions that Python adds": "interpreters sums disable_new resume_new start_new stop_new stamp "
+    "switch_servers write_files",
     "called only under systemd": "systemctl journalctl",
     "called only under OpenRC": "rc-service rc-update checkpath after use",
     "each service manager has it": "reboot",

@@ -323,6 +323,7 @@ tell_how_to_start() {
 give_back() { # [user]
   exec 9<"${base%/*}"
   flock -n 9 || fail "a takeover or another give-back is at work on this host; run this again when it has ended"
+  trap : INT # `return_server` decides whether it ends
   (return_server "$@") 9<&-
 }
 
@@ -335,12 +336,14 @@ return_server() {
   if [ -e "$base.taken-over" ]; then
     ! is_ours_running || running=yes
     prepare
+    trap '' INT # nor because of Ctrl-C
     if [ -n "$running" ]; then stop_ours; else save_facts yes; fi
     [ ! -e "$base.conf" ] || stop_new || fail "$new_service did not stop"
     return_config || resume_ours "$problem"
     [ -z "$old_dir" ] || return_data || resume_ours "the data was not copied to $old_dir"
   fi
   release_old || fail "the old service can't be enabled; run this again"
+  [ ! -e "$base.conf" ] || disable_new || fail "$new_service can't be disabled; run this again"
   if [ -z "$old_unit" ]; then
     tell_how_to_start
   elif check_old_server; then

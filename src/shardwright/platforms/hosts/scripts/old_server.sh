@@ -137,20 +137,24 @@ settle_old() { # their own commands for a stop must not reach our server
   done
 }
 
+# The helper that systemctl runs for an init script would end on Ctrl-C. Under `timeout`, it is in another process group.
+at_boot() { timeout 120 systemctl -q --no-reload "$1" "$2"; } # <enable or disable> <unit>
+
 retire_old() {
-  for unit in $(enabled_units); do systemctl -q --no-reload disable "$unit" || return 1; done
+  for unit in $(enabled_units); do at_boot disable "$unit" || return 1; done
   (umask 022 && : >"$base.taken-over") && sync -d "${base%/*}"
 }
 
 release_old() { # the old services are as they were before, but not started
-  rm -f "$base.taken-over"
+  # While both sides are enabled, PORT.taken-over alone decides which of them a boot starts.
+  for unit in $(enabled_units); do at_boot enable "$unit" || return 1; done
+  rm -f "$base.taken-over" && sync -d "${base%/*}" || return 1
   [ -n "$old_unit$old_other_units" ] || return 0
   for unit in $old_unit $old_other_units; do
     rm -f "/etc/systemd/system/$unit.d/zz-shardwright.conf"
     rmdir "/etc/systemd/system/$unit.d" 2>/dev/null
   done
-  systemctl daemon-reload || return 1
-  for unit in $(enabled_units); do systemctl -q enable "$unit" || return 1; done
+  systemctl daemon-reload
 }
 
 start_old() {

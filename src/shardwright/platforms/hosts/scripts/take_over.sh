@@ -146,7 +146,7 @@ copy_sentinel() { # its ID, its votes, and whom it knows; cluster.yml has its ad
 
 roll_back() { # <why>: our server has served no client, so the old files are still complete
   why=${1%%; hint: *}
-  { stop_new && release_old; } >/dev/null 2>&1 ||
+  { stop_new && release_old && disable_new; } >/dev/null 2>&1 ||
     refuse takeover-failed "$why; it is down, and its old files are unchanged" "see why $new_service does not stop"
   clear_new
   [ -n "$old_unit" ] ||

@@ -83,14 +83,16 @@ def _our_side(blueprint: Blueprint, instance: Instance) -> str:
         listening = f"{instance.service}={instance.client_ports[0]:04X}"
         begin = ("start_systemd", str(start_seconds(blueprint)), data_pattern(one), listening)
         start = f'enable_systemd "$new_service" && {shlex.join(begin)}'
-        stop = 'systemctl -q disable --now "$new_service"'
+        stop = 'systemctl stop "$new_service"'
+        disable = 'systemctl -q disable "$new_service"'
         resume = 'systemctl -q enable --now "$new_service"'
     else:
         start = shlex.join(("start_direct", blueprint.control, log_pattern(one), data_pattern(one), port))
         stop = shlex.join(("run_script", blueprint.control, "stop", port))
+        disable = ":"
         resume = shlex.join(("run_script", blueprint.control, "start", port))
     variables = (f"{name}={shlex.quote(value)}" for name, value in values.items())
-    functions = {"start_new": start, "stop_new": stop, "resume_new": resume}
+    functions = {"start_new": start, "stop_new": stop, "disable_new": disable, "resume_new": resume}
     return "\n".join((*variables, *(f"{name}() {{ {body}; }}" for name, body in functions.items())))
 
 
