@@ -16,6 +16,7 @@ from shardwright.platforms.hosts.state.data_directories import busy_mounts, data
 from shardwright.platforms.hosts.state.host_questions import script_text
 from shardwright.platforms.hosts.state.model import HostState, MountState
 from shardwright.platforms.hosts.storage.stale_mounts import lost_directories, remount_changes, stale_errors
+from shardwright.platforms.hosts.storage.used_mounts import is_in_use
 from shardwright.platforms.hosts.storage.verdict import StorageState, judge, outage, parse, verdict, with_wanted_export
 from shardwright.spec.model.mounts import StorageUse
 
@@ -169,3 +170,24 @@ def test_a_file_system_without_space_or_inodes_is_unfit(space: str, found: str) 
     state = parse("h1", "/srv", StorageUse.BACKUP, lines)
     assert state is not None
     assert verdict(judge(state, "")) == found
+
+
+@pytest.mark.parametrize(
+    ("target", "mounted", "is_used"),
+    [
+        ("/var/lib/shardwright", "nfs1:/new/h1", True),
+        ("/var/lib/shardwright", "nfs1:/old/h1", False),
+        ("/var/lib/shardwright", "", False),
+        ("/opt", "", True),
+        ("/etc/shardwright", "", True),
+        ("/etc/shard", "", False),
+        ("/backups", "nfs1:/new/h1", False),
+    ],
+)
+def test_a_mount_is_in_use_if_a_server_would_start_from_it(
+    blueprint: Blueprint, running: HostState, bare: HostState, target: str, mounted: str, is_used: bool
+) -> None:
+    mount = Mount("nfs1:/new/h1", target, "nfs4", "hard")
+    mounts = ((target, replace(NFS, source=mounted)),) if mounted else ()
+    assert is_in_use(mount, blueprint, replace(running, mounted=mounts)) == is_used
+    assert not is_in_use(mount, blueprint, replace(bare, mounted=mounts))

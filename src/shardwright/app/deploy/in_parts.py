@@ -24,6 +24,20 @@ def hosts_of(session: Session) -> HostSite:
     return site
 
 
+def refusal_of_edit(session: Session) -> ShardwrightError | None:
+    """What would end a whole deploy before its first write; None if nothing would. Changes nothing."""
+    whole = Deploy(session)
+    try:
+        skip_down_members(session)
+        session.site.inspect()
+        refuse_down_members(session)
+        whole.survey()
+        whole.check_running_servers()
+    except ShardwrightError as refusal:
+        return refusal
+    return None
+
+
 class FirstPart(Deploy):
     """`install`, before the tasks that configure the hosts. A play may give the options for the plan only to `LastPart`.
 
@@ -55,6 +69,8 @@ class FirstPart(Deploy):
     def _only_adds_servers(self) -> bool:
         """These start empty, and the user's tasks or another playbook may count on them."""
         site = hosts_of(self.session)
+        if any(host.used_mounts for host in site.included):
+            return False
         return bool(site.new_processes()) and not config_changes(site.inspections) and not site.awaiting_engine()
 
     def prepare_running_servers(self) -> None:
@@ -73,11 +89,18 @@ class FirstPart(Deploy):
 
 
 class LastPart(Deploy):
-    """`resume`, or `install` if the first part was postponed; then `form`."""
+    """`resume`, or `install` if the first part was postponed; then `form`.
+
+    Attributes:
+        mounts: whether mounts were postponed, too.
+    """
+
+    mounts = False
 
     def prepare_site(self, before_start: Callable[[], object]) -> None:
         """Mounts have a part of their own, which the play may have left out."""
-        hosts_of(self.session).configure([stage for stage in Stage if stage is not Stage.MOUNTS], before_start)
+        stages = [stage for stage in Stage if self.mounts or stage is not Stage.MOUNTS]
+        hosts_of(self.session).configure(stages, before_start)
 
     def resume(self) -> None:
         """Find out what the earlier tasks have left to do."""

@@ -11,12 +11,13 @@ from dataclasses import replace
 from functools import partial
 from pathlib import Path
 
-from shardwright.app.deploy.in_parts import FirstPart, LastPart, hosts_of
+from shardwright.app.deploy.in_parts import FirstPart, LastPart, hosts_of, refusal_of_edit
 from shardwright.app.front_end import FrontEnd
 from shardwright.app.open_session import open_session
 from shardwright.app.request import Request
 from shardwright.app.run import run, run_stages
 from shardwright.app.session import Session
+from shardwright.errors import ShardwrightError
 from shardwright.frontends.ansible import host_results
 from shardwright.frontends.ansible.host_results import HostResults
 from shardwright.frontends.ansible.members import PlayCluster
@@ -24,6 +25,24 @@ from shardwright.frontends.ansible.results import Result
 from shardwright.frontends.ansible.runs import front_end_of, result_of, run_request
 from shardwright.model.run import Command
 from shardwright.platforms.hosts.changes.batch_limits import LOCK_WAIT_SECONDS
+
+
+def admit_mounts(
+    cluster: PlayCluster, *, hosts: HostResults, allow: Sequence[str] = (), restart: bool = True
+) -> Result:
+    """Postpones the mounts of deployed servers if the deploy would be refused now. The arguments are those of `form`.
+
+    It refuses nothing itself: later roles may get more consents, and the user's tasks in between may remove the cause.
+    """
+    cluster.postponement.mounts.unlink(missing_ok=True)
+    request = Request(Command.DEPLOY, cluster.play.check, allow=tuple(allow), restart=restart)
+    with _session(cluster, hosts, request) as session, session.resources:
+        if (reason := refusal_of_edit(session)) is not None:
+            cluster.postponement.mounts.touch()
+            _warn_of_delay(
+                session, "the mounts of deployed servers are not changed until a later role allows the edit", reason
+            )
+    return {"changed": False, "steps": []}
 
 
 def admit(cluster: PlayCluster, *, hosts: HostResults, allow: Sequence[str] = (), restart: bool = True) -> Result:
@@ -45,10 +64,7 @@ def admit(cluster: PlayCluster, *, hosts: HostResults, allow: Sequence[str] = ()
         run_stages(session, (lambda _: stage(),))
     if (reason := deploy.postponed_by) is not None:
         cluster.postponement.write(hosts, allow)
-        text = (
-            f"the hosts are not changed until the role cluster runs in this playbook: {reason.message} [{reason.code}]"
-        )
-        session.warn(session.worded(f"{text}; hint: {reason.hint}"))
+        _warn_of_delay(session, "the hosts are not changed until the role cluster runs in this playbook", reason)
     for finding in session.found:
         session.warn(f"{finding.message} [{finding.code}]; hint: {finding.hint}")
     steps = list(session.steps.words)
@@ -98,6 +114,7 @@ def form(
             session.take_lock()
         deploy = LastPart(session)
         if is_postponed:
+            deploy.mounts = cluster.postponement.mounts.exists()
             deploy.install()
             cluster.postponement.remove()
         else:
@@ -120,6 +137,10 @@ def verify(cluster: PlayCluster, *, hosts: HostResults, reports: str = "reports"
     if cluster.environment.spec.kubernetes is not None:
         return run_request(cluster, request)
     return _run(cluster, hosts, replace(request, with_hosts=True))
+
+
+def _warn_of_delay(session: Session, delay: str, reason: ShardwrightError) -> None:
+    session.warn(session.worded(f"{delay}: {reason.message} [{reason.code}]; hint: {reason.hint}"))
 
 
 def _run(cluster: PlayCluster, hosts: HostResults, request: Request) -> Result:

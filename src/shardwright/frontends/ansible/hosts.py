@@ -75,6 +75,7 @@ def look(
         "starts": {seat.name: asdict(start) | {"named": sorted(start.named)} for seat, start in starts.items()},
         "deferred": list(wanted.deferred),
         "old_servers": [instance.name for instance in awaiting_takeover(blueprint, state)],
+        "changes_used_mounts": bool(inspection.used_mounts),
         "unproved": bool(site.unproved_firewalls()),
         "allowed": [str(hazard) for hazard in allow],
         "clock": list(inspection.clock),
@@ -106,8 +107,11 @@ def bring(
     Raises:
         ShardwrightError: the host can't be inspected, must not be changed, or a change failed.
     """
-    if cluster.postponement.exists():  # `cluster.form` mounts nothing
+    mounts_wait = cluster.postponement.mounts.exists()
+    if cluster.postponement.exists():  # `cluster.form` makes only the mounts that have waited
         stages = [name for name in stages if name == "mounts"]
+    elif mounts_wait and "files" in stages and not settled:  # `cluster.admit` has allowed the edit since
+        stages = ["mounts", *stages]
     if not stages or not _needed(looked or {}, stages, settled):
         return {"changed": False, "host": host.name, "done": []}
     chosen = [stage for name, stage in STAGES.items() if name in stages]
@@ -116,12 +120,18 @@ def bring(
         site.check_each(needs_consent=True)
         known_warnings = set(inspection.warnings)
         changes = [change for stage in chosen for change in stage_changes(inspection, stage, chosen, settled=settled)]
+        spares_used_mounts = mounts_wait and chosen == [Stage.MOUNTS]
+        if spares_used_mounts:
+            changes = [change for change in changes if change not in inspection.used_mounts]
         diff = {"diff": differences(site.access.shell, inspection, changes)} if changes and cluster.play.diff else {}
         if cluster.play.check:
             done = [change.text for change in changes]
         else:
             with _telling_changes(inspection):
-                site.configure(chosen, settled=settled)
+                if spares_used_mounts:
+                    site.change(Stage.MOUNTS.value, lambda _: changes)
+                else:
+                    site.configure(chosen, settled=settled)
             done = inspection.changes
     return {"changed": bool(done), "host": host.name, "done": done} | diff | _warnings(inspection, known_warnings)
 

@@ -1,6 +1,6 @@
-"""`Postponement`: the note by which the role `host` leaves its changes to the role `cluster`.
+"""`Postponement`: the notes by which the roles `storage` and `host` leave their changes to a later role.
 
-It is a file in the play's private directory, not a variable: plays that call the modules themselves would not pass that on.
+They are files in the play's private directory, not variables: plays that call the modules themselves would drop those.
 """
 
 from __future__ import annotations
@@ -16,10 +16,11 @@ if TYPE_CHECKING:
 
 
 class Postponement:
-    """The note for the cluster with this name."""
+    """The notes for the cluster with this name. The file `mounts` exists if the mounts of deployed servers must wait."""
 
     def __init__(self, play: Play, cluster: str) -> None:
         self._file = play.directory / f"shardwright-{cluster}.postponed"
+        self.mounts = play.directory / f"shardwright-{cluster}.postponed-mounts"
 
     def exists(self) -> bool:
         """Whether the changes of the hosts must wait."""

@@ -11,9 +11,11 @@ class ActionModule(Acting):
 
     OPTIONS = {
         "allow": {"type": "list", "elements": "str", "default": []},
+        "before_mounts": {"type": "bool", "default": False},
         "restart": {"type": "bool", "default": True},
         "results": {"type": "list", "elements": "str", "default": []},
     }
 
     def act(self, found, given):
-        return cluster.admit(found, hosts=self.of_hosts(given), allow=given["allow"], restart=given["restart"])
+        task = cluster.admit_mounts if given["before_mounts"] else cluster.admit
+        return task(found, hosts=self.of_hosts(given), allow=given["allow"], restart=given["restart"])

@@ -68,6 +68,10 @@ old_servers:
   description: Servers that a deploy would take over. M(shardwright.deploy.save_nodes_conf) fails if one is left.
   returned: success
   type: list
+changes_used_mounts:
+  description: Whether a mount is to change that has files of deployed servers.
+  returned: success
+  type: bool
 notes:
   description: Warnings, as code and text.
   returned: success

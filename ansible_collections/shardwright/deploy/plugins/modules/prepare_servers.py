@@ -19,6 +19,12 @@ description:
   - If O(allow) lacks a hazard of the restarts or moves, it warns, and postpones the changes of the hosts.
     M(shardwright.deploy.configure_host) then leaves them to M(shardwright.deploy.form_cluster).
 options:
+  before_mounts:
+    description:
+      - Only check. If the deploy would be refused, warn, and postpone the changes of mounts that deployed servers use.
+      - They are then made together with the files.
+    type: bool
+    default: false
   restart:
     description: Whether M(shardwright.deploy.form_cluster) will restart servers.
     type: bool

@@ -17,11 +17,11 @@ from shardwright.errors import ObservationError, ShardwrightError
 from shardwright.model.consent import missing_consent
 from shardwright.model.script_output import Output
 from shardwright.platforms.hosts.blueprint.host_blueprints import HostBlueprints
-from shardwright.platforms.hosts.blueprint.model import Blueprint, BundleSource, Instance
+from shardwright.platforms.hosts.blueprint.model import Blueprint, BundleSource, Instance, Mount
 from shardwright.platforms.hosts.blueprint.sidecars import interrupted_proxies
 from shardwright.platforms.hosts.changes import batch_limits, change_script
 from shardwright.platforms.hosts.changes.actions import InstallBundle
-from shardwright.platforms.hosts.changes.plan import Change, HostChanges, changes, packages_to_install
+from shardwright.platforms.hosts.changes.plan import Change, HostChanges, Stage, changes, packages_to_install
 from shardwright.platforms.hosts.control.ask_repository import ask_repository, with_earlier_offer
 from shardwright.platforms.hosts.control.prove_firewall import origin_of
 from shardwright.platforms.hosts.firewall import refusals as firewall
@@ -36,6 +36,7 @@ from shardwright.platforms.hosts.state.module_files import unloaded_modules
 from shardwright.platforms.hosts.state.parse import parse, with_offers
 from shardwright.platforms.hosts.state.refused_changes import product_switches
 from shardwright.platforms.hosts.state.unseen_parts import DEPLOYMENT, unseen_error
+from shardwright.platforms.hosts.storage.used_mounts import is_in_use
 from shardwright.platforms.hosts.takeover import refusals as takeover
 from shardwright.ports import RequireLock, Shell
 from shardwright.server.host_drift import HostDrift
@@ -95,6 +96,14 @@ class HostInspection:
     def given_up(self) -> tuple[Instance, ...]:
         """The processes that start although their directory has lost its mark."""
         return lost_marks(*self.blueprint_and_state) if self.starts_empty else ()
+
+    @property
+    def used_mounts(self) -> list[Change]:
+        """The wanted changes of mounts that deployed processes start from."""
+        mounts = self.wanted().of(Stage.MOUNTS)
+        return [
+            one for one in mounts if isinstance(one.action, Mount) and is_in_use(one.action, *self.blueprint_and_state)
+        ]
 
     @property
     def summary(self) -> HostSummary:
