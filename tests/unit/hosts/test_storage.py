@@ -125,6 +125,15 @@ def test_a_stale_mount_for_backups_is_mounted_again_without_a_kill(blueprint: Bl
     assert [change.text.split()[0] for change in remount_changes(host, stale)] == ["unmount", "mount"]
 
 
+def test_a_remount_that_has_only_unmounted_is_finished(
+    exported: Blueprint, bare: HostState, running: HostState
+) -> None:
+    fstab = (("/var/lib/shardwright", MountState("nfs1:/new/h1", "nfs4", "hard")),)
+    assert [change.action for change in remount_changes(exported, replace(bare, fstab=fstab))] == [*exported.mounts]
+    assert not [*remount_changes(exported, replace(bare, fstab=(("/var/lib/shardwright", NFS),)))]
+    assert not [*remount_changes(exported, replace(running, fstab=fstab))]
+
+
 def test_data_is_given_up_only_if_its_mounted_export_lacks_it(exported: Blueprint, bare: HostState) -> None:
     unmounted = replace(bare, adopted=(6379,))
     empty = replace(unmounted, mounted=(("/var/lib/shardwright", replace(NFS, source="nfs1:/new/h1")),))

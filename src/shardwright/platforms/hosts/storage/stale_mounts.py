@@ -16,7 +16,7 @@ from shardwright.platforms.hosts.blueprint.model import Blueprint, Instance, Mou
 from shardwright.platforms.hosts.changes.actions import Remove
 from shardwright.platforms.hosts.changes.plan import Change, Stage, giving_up
 from shardwright.platforms.hosts.state.data_directories import DELETED
-from shardwright.platforms.hosts.state.model import HostState
+from shardwright.platforms.hosts.state.model import HostState, MountState
 from shardwright.platforms.hosts.state.running_instances import is_running
 from shardwright.platforms.hosts.storage.mounted_exports import instances_on, other_export
 
@@ -53,7 +53,7 @@ def running_on_stale(blueprint: Blueprint, state: HostState) -> tuple[Seat, ...]
 
 
 def remount_changes(blueprint: Blueprint, state: HostState) -> Iterator[Change]:
-    """Kill the processes on each stale mount, unmount it, and mount it again."""
+    """Kill the processes on each stale mount, unmount it, and mount it again. Finish what an earlier run has begun."""
     user = blueprint.user.name if blueprint.user else ""
     for mount, there in stale_mounts(blueprint, state):
         for i in there:
@@ -62,6 +62,19 @@ def remount_changes(blueprint: Blueprint, state: HostState) -> Iterator[Change]:
             yield Change(Stage.MOUNTS, f"kill {i.name}", Remove(words))
         yield Change(Stage.MOUNTS, f"unmount {mount.target}", Remove(("detach", mount.target)))
         yield Change(Stage.MOUNTS, f"mount {mount.source} on {mount.target}", mount)
+    for mount in blueprint.mounts:
+        if _is_left_unmounted(mount, blueprint, state):
+            yield Change(Stage.MOUNTS, f"mount {mount.source} on {mount.target}", mount)
+
+
+def _is_left_unmounted(mount: Mount, blueprint: Blueprint, state: HostState) -> bool:
+    """As after a run that has ended between its two steps. A new or edited mount is left to the checks of a deploy."""
+    is_deployed = dict(state.fstab).get(mount.target) == MountState(mount.source, mount.fstype, mount.options)
+    if mount.target in dict(state.mounted) or not is_deployed:
+        return False
+    below = instances_on(mount, blueprint)
+    hides_data = any(state.data_of(one.name).held or is_running(one, state, blueprint.manager) for one in below)
+    return not hides_data
 
 
 def lost_directories(blueprint: Blueprint, state: HostState) -> Iterator[tuple[Hazard, Change]]:
