@@ -69,6 +69,9 @@ _MIN_REPLICAS = "min-replicas-to-write"
 RARE_PINGS = TemporarySetting("repl-ping-replica-period", "3600", "failover", Undo.ANY_RUN, "10", sharded=False)
 WRITES_WAIT = TemporarySetting(_MIN_REPLICAS, "0", "failover", Undo.ANY_RUN, "0", sharded=False, beside=RARE_PINGS.pair)
 PREFERRED_REPLICA = TemporarySetting("replica-priority", "1", "failover", Undo.ANY_RUN, "100", sharded=False)
+SAVED_BY_SENTINELS = (RARE_PINGS, WRITES_WAIT, PREFERRED_REPLICA)
+"""Sentinels make a server rewrite its file while it has these. An adopted server starts from that file, so it must be
+rewritten again when they are undone."""
 NO_LAST_SAVE = TemporarySetting(ON_EXIT, "nosave", "restart", Undo.ANY_RUN, "default", beside=("appendonly", "yes"))
 FAST_GOSSIP = TemporarySetting("cluster-ping-interval", "1", "promotion", Undo.ANY_RUN, "0", sharded=True)
 CLOSING_LINKS = TemporarySetting("cluster-link-sendbuf-limit", "1", "change of TLS", Undo.ANY_RUN, "0", sharded=True)

@@ -87,6 +87,10 @@ def test_two_servers_with_three_sentinels(made: Configured) -> None:
     done = made.adopt(primary + 20_000)
     assert (done.exit_code, "the first plan is empty" in done.output) == (0, True), done.output
 
+    done = made.run("apply", "--primary", f"{load(made.home / 'cluster.yml', {}).hosts[0].name}:{replica}")
+    assert at(replica).role()[0] == "master", done.output
+    assert "replica-priority 1" not in (made.directory / f"{replica}/conf").read_text().splitlines()
+
     at(third + 20_000).sentinel_monitor("other", "127.0.0.1", replica, 2)
     done = made.adopt(primary + 20_000)
     assert (done.exit_code, "watches 2 primaries (old, other)" in done.output) == (4, True), done.output

@@ -17,7 +17,7 @@ from shardwright.model.endpoint import host_port
 from shardwright.model.plan import Configure, Failover, Phase, Restart, Step, Until
 from shardwright.model.progress import PhaseProgress
 from shardwright.model.seat import Seat
-from shardwright.model.sentinel_steps import Detach, Monitor, StopMonitoring
+from shardwright.model.sentinel_steps import Detach, EndFailover, Monitor, StopMonitoring
 from shardwright.model.wire import Command, ReplyError, Silence
 from shardwright.model.wording import count
 from shardwright.modes.phase_frame import timed_out
@@ -30,7 +30,7 @@ from shardwright.modes.replication.control.stopped_servers import DOWN_LIMIT
 from shardwright.modes.replication.nat import NAT_HINT
 from shardwright.modes.replication.resync_loop import loop_cause
 from shardwright.modes.run_context import RunContext
-from shardwright.modes.sentinel.commands import commands
+from shardwright.modes.sentinel.commands import SAVE_SETTINGS, commands
 from shardwright.modes.sentinel.control.fail_over import send_failover
 from shardwright.modes.sentinel.control.observe import TIMEOUT, observe
 from shardwright.modes.sentinel.forget_lost import UNLINK_LIMIT, still_linked, strangers
@@ -40,7 +40,9 @@ from shardwright.modes.sentinel.state import State, unlinked
 from shardwright.modes.sentinel.topology import PRIORITY, Topology
 from shardwright.modes.settings.control.read_restart_needs import RestartNeeds
 from shardwright.modes.settings.control.watch_first_server import SettingsTrial
+from shardwright.modes.settings.leftovers import leftovers
 from shardwright.server.error_replies import RefusalReason, reason_of
+from shardwright.server.temporary_settings import SAVED_BY_SENTINELS
 from shardwright.waiting import Wait
 
 _MENDED_BY_START = (RefusalReason.IMMUTABLE, RefusalReason.TOO_FEW_FILES)
@@ -130,6 +132,9 @@ class PhaseRunner:
             if step not in refused and not isinstance(step, Failover):
                 rows[step.node] += [(step, c) for c in commands(step, self.topology, transport, login)]
         batches = {seat: [command for _, command in row] for seat, row in rows.items()}
+        for seat, row in rows.items():
+            if any(self._undoes_failover(step, before) for step, _ in row):
+                batches[seat].append(SAVE_SETTINGS)  # a server that refuses it has refused the Sentinels, too
         with postponed(TIMEOUT):  # for example, one Sentinel that watches alone could replace no primary
             answers = transport.ask(batches, timeout=TIMEOUT)
         for seat, answer in answers.items():
@@ -137,6 +142,13 @@ class PhaseRunner:
                 if isinstance(reply, ReplyError):
                     refused.setdefault(step, reply.message)
         return refused
+
+    def _undoes_failover(self, step: Step, before: State) -> bool:
+        """Whether the step undoes what a failover has put into the server's own file: see `SAVED_BY_SENTINELS`."""
+        if isinstance(step, Configure) and step.node in before.servers:
+            left = leftovers(self.topology, before.servers[step.node].settings, sharded=False)
+            return any(row.name == step.setting and row in left for row in SAVED_BY_SENTINELS)
+        return isinstance(step, EndFailover)
 
     def _await_unlinked(self, before: State, progress: PhaseProgress) -> None:
         """Wait until the primary has dropped the replicas that a Sentinel is to forget."""

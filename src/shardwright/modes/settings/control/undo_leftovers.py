@@ -13,8 +13,10 @@ from shardwright.modes.phase_frame import PhaseFrame
 from shardwright.modes.replication.held_servers import COPY_DELAY
 from shardwright.modes.settings.leftovers import leftovers
 from shardwright.ports import Transport
+from shardwright.server.commands import REWRITE_CONFIGURATION
 from shardwright.server.replies import number, parse_fields, parse_settings, text_of
 from shardwright.server.temporary_settings import (
+    SAVED_BY_SENTINELS,
     STOPPING,
     TABLE,
     WRITES_WAIT,
@@ -77,6 +79,9 @@ def undo_leftovers(
     requests: dict[Seat, list[Command]] = {}
     for step in steps:
         requests.setdefault(step.node, []).extend(configure_commands(step))
+    saved_names = {row.name for row in SAVED_BY_SENTINELS if row in only}
+    for seat in {step.node for step in steps if step.setting in saved_names}:
+        requests[seat].append(REWRITE_CONFIGURATION)
     if requests:
         with context.frame.running(Phase("undo temporary settings", tuple(steps))):
             context.transport.ask(requests, timeout=TIMEOUT)
