@@ -214,6 +214,21 @@ def test_it_notices_a_setting_that_a_killed_failover_leaves(monkeypatch) -> None
     assert "repl-ping-replica-period 3599" in unexcused(case)["something remains"]
 
 
+def test_it_notices_what_a_killed_failover_leaves_in_the_file_of_an_old_server(monkeypatch) -> None:
+    edit = "Sentinels: takeover"
+    case = Case(edit, last_effect(edit, "SENTINEL FAILOVER"), Way.KILL, Crash.NONE)
+    assert unexcused(case) == {}
+    monkeypatch.setattr("shardwright.modes.sentinel.control.carry_out.SAVE_SETTINGS", ("PING",))
+    assert "min-replicas-to-write 0 in the old file" in unexcused(case)["something remains"]
+
+
+def test_it_notices_a_remount_that_the_next_one_does_not_finish(monkeypatch) -> None:
+    case = Case("remount", last_effect("remount", "unmount"), Way.KILL, Crash.NONE)
+    assert unexcused(case) == {}
+    monkeypatch.setattr("shardwright.platforms.hosts.storage.stale_mounts._is_left_unmounted", lambda *_: False)
+    assert unexcused(case) == {"the next run fails": "the export is still unmounted"}
+
+
 def test_it_notices_a_single_server_that_starts_from_a_missing_append_only_file(monkeypatch) -> None:
     case = Case("single: append-only file on", 1, Way.KILL, Crash.BRIEF)
     assert unexcused(case) == {}

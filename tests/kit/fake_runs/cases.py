@@ -9,13 +9,16 @@ from random import Random
 from tests.kit.fake_runs.cluster_trial import ClusterTrial
 from tests.kit.fake_runs.effects import Effect, Way
 from tests.kit.fake_runs.judge import Case, Crash, Trial
+from tests.kit.fake_runs.remounts import ClusterRemount, SentinelRemount
 from tests.kit.fake_runs.sentinels.trial import SentinelTrial
+from tests.kit.fake_runs.takeovers import ClusterTakeover, SentinelTakeover
 
-EDITS = ClusterTrial.edits | SentinelTrial.edits
+TRIALS = (ClusterTrial, SentinelTrial, ClusterTakeover, SentinelTakeover, ClusterRemount, SentinelRemount)
+EDITS = {name: edit for kind in TRIALS for name, edit in kind.edits.items()}
 
 
 def trial_of(case: Case) -> Trial:
-    return ClusterTrial(case) if case.edit in ClusterTrial.edits else SentinelTrial(case)
+    return next(kind for kind in TRIALS if case.edit in kind.edits)(case)
 
 
 @cache

@@ -66,7 +66,8 @@ class ClusterTrial(Trial):
         self.hosts.clock.sleep(0.1)
 
     def session(self, fields: Fields, request: Request, effects: Effects) -> FakeSession:
-        return FakeSession(self.hosts, environment_of(fields), replace(request, allow=CONSENTS), effects)
+        request = replace(request, allow=frozenset({*CONSENTS, *request.allow}))
+        return FakeSession(self.hosts, environment_of(fields), request, effects)
 
     def run_first(self) -> str:
         failure = super().run_first()

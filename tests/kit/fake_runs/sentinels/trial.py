@@ -36,10 +36,10 @@ class SentinelTrial(Trial):
     link_limit = 60.0
 
     def set_up(self) -> None:
-        self.hosts, self.clients = pickle.loads(_deployed(self.case.edit))
+        self.hosts, self.clients = pickle.loads(_deployed(type(self), self.case.edit))
 
     def session(self, fields: Fields, request: Request, effects: Effects) -> SentinelSession:
-        consents = {*CONSENTS}
+        consents = {*CONSENTS, *request.allow}
         if _is_single(self.edit):
             consents.add(HazardKind.RESTARTS_WITHOUT_REPLICA)
         return SentinelSession(self.hosts, environment_of(fields), replace(request, allow=frozenset(consents)), effects)
@@ -124,9 +124,9 @@ def _of_sentinel(sentinel: Sentinel, text: str, topology) -> Iterator[str]:
 
 
 @cache
-def _deployed(name: str) -> bytes:
+def _deployed(kind: type[SentinelTrial], name: str) -> bytes:
     """The hosts and clients before the run of this edit, pickled."""
-    edit = SENTINEL_EDITS[name]
+    edit = kind.edits[name]
     hosts = SentinelHosts(environment_of(edit.before), environment_of(edit.after))
     clients = SentinelClients(hosts, edit.passwords, hosts.servers[0].at if _is_single(edit) else None)
     if not edit.bare:
