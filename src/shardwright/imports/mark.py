@@ -58,7 +58,8 @@ class ImportMark:
         source = shlex.quote(printable(self.name, 2_000))
         cut_over = f"shardwright import {ENVIRONMENT} --from {source} --cut-over --allow fences-source"
         if self.state == PROVED:
-            text = f"{self}: all keys are here, and clients may have switched"
+            # A run that has lost the target lifts its fence, and can't take this mark back.
+            text = f"{self}: if the source still refuses writes, all keys are here, and clients may have switched"
             hint = f"do not lift the fence. If it is no longer running, end it, with the same logins: {cut_over}"
             return Finding("import-unfinished", Severity.ERROR, cluster, text, hint)
         if self.state == CUTTING_OVER:

@@ -13,7 +13,7 @@ from contextlib import ExitStack, closing, suppress
 import pytest
 import redis
 from redis.crc import key_slot
-from tests.kit.backups.commands import PASSWORD
+from tests.kit.backups.commands import PASSWORD, run
 from tests.kit.engines.releases import release_or_skip, releases
 from tests.kit.hints.advice import advised
 from tests.kit.imports.importing import LIBRARY, contents, fill, old_server, raw
@@ -27,6 +27,7 @@ from tests.kit.waiting import wait_for
 
 from shardwright.adapters.logged_in_socket import packed
 from shardwright.imports.control.replication_link import ReplicationLink
+from shardwright.imports.control.target import Target
 
 pytestmark = pytest.mark.engine
 long = pytest.mark.long
@@ -553,6 +554,25 @@ def test_after_its_proof_status_only_offers_to_end_a_killed_cut_over(source, int
     assert "--lift-fence" not in status
     into.run(*shlex.split(advised("import-unfinished", status, "shardwright"))[1:]).ends()
     assert not into.is_marked()
+    assert into.primaries()[0].execute_command("GET", "key:1") == b"newer"
+
+
+def test_a_cut_over_that_lifts_its_fence_takes_its_proof_back(source, into, monkeypatch) -> None:
+    set_mark = Target.mark
+
+    def interrupted(target: Target, mark) -> None:
+        set_mark(target, mark)
+        if mark.state == "cut over":
+            raise KeyboardInterrupt
+
+    monkeypatch.setattr(Target, "mark", interrupted)
+    words = ("import", str(into.directory), "--from", url_of(source), *CUT_OVER, "--reports", str(into.directory))
+    assert "was lifted" in run(*words).output
+    source.execute_command("SET", "key:1", "newer")
+    assert "keys may be missing or stale" in run("status", str(into.directory)).output
+    monkeypatch.setattr(Target, "mark", set_mark)
+    again = run(*words)
+    assert again.exit_code == 0, again.output
     assert into.primaries()[0].execute_command("GET", "key:1") == b"newer"
 
 

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
-from contextlib import contextmanager
+from contextlib import closing, contextmanager
 
 from shardwright.app.imports.client_changes import new_address
 from shardwright.app.imports.lift_fence import REWRITE_HINT, LiftFence, stored_fence
@@ -12,7 +12,7 @@ from shardwright.app.session import Session
 from shardwright.errors import ShardwrightError
 from shardwright.imports.control.fence import Fence
 from shardwright.imports.control.live_copy import LiveCopy
-from shardwright.imports.control.target import Target
+from shardwright.imports.control.target import Target, put_marks_back
 from shardwright.imports.mark import ImportMark
 from shardwright.model.progress import PhaseProgress
 from shardwright.model.seat import Seat
@@ -26,13 +26,17 @@ class CutOver:
     """The cut-over of a copy that was compared. For errors, see `LiveCopy` and `Fence`.
 
     `catch_up` finds the servers to fence. `_unfenced` says for each other replica why it gets no fence.
+    `_unproved` is the mark from before the fence.
     """
+
+    _unproved: ImportMark
 
     def __init__(self, session: Session, fence: Fence, target: Target, copy: LiveCopy) -> None:
         self._session, self._fence, self._target, self._copy = session, fence, target, copy
         self._primaries: Sequence[Seat] = ()
         self._replicas: Sequence[Seat] = ()
         self._unfenced: dict[Seat, str] = {}
+        self._has_sent_proof = False
 
     @property
     def fenced_replicas(self) -> list[Seat]:
@@ -42,6 +46,7 @@ class CutOver:
     def catch_up(self, mark: ImportMark) -> None:
         """Set this mark, and wait for a moment when little is left to copy."""
         self._target.mark(mark)
+        self._unproved = mark
         shards = self._copy.look()
         self._primaries = [shard.primary for shard in shards]
         self._replicas, self._unfenced = self._fence.replicas_of(shards)
@@ -61,6 +66,7 @@ class CutOver:
             self._copy.prove()
             self._fence.require_held(self._primaries)
             keys = self._copy.keys
+            self._has_sent_proof = True
             self._target.mark(mark)
         pause = clock.now() - began
 
@@ -104,6 +110,7 @@ class CutOver:
         if lifted:
             session.steps.add(LiftFence(tuple(lifted)))
             session.warn(f"there was no cut-over, so the fence of {', '.join(map(str, lifted))} was lifted")
+            self._withdraw_proof()
         if stored:
             session.warn(f"{stored_fence(stored)}; {REWRITE_HINT}")
         if not faults:
@@ -111,3 +118,9 @@ class CutOver:
         text = session.worded(f"{', '.join(map(str, faults))} may still be fenced: {lift_command(session.request)}")
         session.warn(text)
         return text
+
+    def _withdraw_proof(self) -> None:
+        """The source takes writes again, so no mark may say that the target has all keys."""
+        if self._has_sent_proof:
+            with closing(self._session.transport()) as transport:
+                put_marks_back(dict.fromkeys(self._target.primaries, self._unproved), transport)

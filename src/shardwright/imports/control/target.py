@@ -25,6 +25,7 @@ from shardwright.modes.replication.control.compare_keys import follows
 from shardwright.modes.replication.control.save_files import save_snapshots
 from shardwright.modes.replication.control.server_work import ServerWork
 from shardwright.modes.run_context import RunContext
+from shardwright.ports import Transport
 from shardwright.server.commands import PREPARE_BUILDS, TALLY, delete_library, load_function
 from shardwright.server.load import ServerLoad
 from shardwright.server.replies import number, parse_fields, printable, text_of
@@ -36,6 +37,7 @@ IDLE_SECONDS = 0.5
 """A server may close a connection that was idle for longer."""
 LOCK_SECONDS = 2.0
 """Time between two checks of the lock."""
+PUT_BACK_SECONDS = 10.0
 _AGAIN = f"run the same command again to continue. To see the servers: shardwright status {ENVIRONMENT}"
 
 
@@ -47,6 +49,12 @@ def failed(text: str) -> ApplyError:
 def changed(text: str) -> ApplyError:
     """Return the error for servers that may have lost keys. After it, call `Target.settle`, and copy all keys again."""
     return ApplyError(TARGET_CHANGED, text, hint=_AGAIN)
+
+
+def put_marks_back(marks: Mapping[Seat, ImportMark], transport: Transport) -> None:
+    """Set these marks on the primaries that answer, for a run that is failing."""
+    marking = {seat: (load_function(mark.code, replace=True), TALLY) for seat, mark in marks.items()}
+    transport.ask(marking, timeout=PUT_BACK_SECONDS)
 
 
 class Target:
@@ -279,8 +287,7 @@ class Target:
         try:
             self.make_durable()
         except (ApplyError, KeyboardInterrupt):
-            marking = {seat: (load_function(mark.code, replace=True), TALLY) for seat, mark in marks.items()}
-            self.context.transport.ask(marking, timeout=SECONDS)
+            put_marks_back(marks, self.context.transport)
             raise
 
     def _marks(self) -> dict[Seat, ImportMark]:
