@@ -123,10 +123,12 @@ class _Rebuild(Deploy):
         self.inspect()
         if not _needs_backup(session):
             return
-        self.require_possible(session.site.resources())
-        if self._discard_unloaded_snapshots():
-            self.inspect()
-        self.prepare()
+        # Members may use the new password already. One that started from a closed file again would refuse them.
+        if not self._has_let_clients_in():
+            self.require_possible(session.site.resources())
+            if self._discard_unloaded_snapshots():
+                self.inspect()
+            self.prepare()
         fill(session, self.wanted, self.source)
 
     def require_possible(self, hosts: Hosts) -> str:
@@ -175,6 +177,17 @@ class _Rebuild(Deploy):
 
     def survey(self) -> None:
         """No copy is worth a survey."""
+
+    def _has_let_clients_in(self) -> bool:
+        """Whether an interrupted run has given a server on a host the password of `cluster.yml`."""
+        session, spec = self.session, self.wanted.spec
+        if spec.kubernetes is not None:  # pods must exist before they can be asked
+            return False
+        _, unfinished = session.site.data()
+        if not unfinished:
+            return False
+        with session.context() as context:
+            return accepts(context.transport, session.mode.servers.nodes, spec.security.login, SECONDS)
 
     def _discard_unloaded_snapshots(self) -> bool:
         """Empty the seeds that an earlier run has left down, so that they can start. Return whether there were any."""

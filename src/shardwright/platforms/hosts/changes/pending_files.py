@@ -44,8 +44,6 @@ def of_server_files(changes: Iterable[Change], blueprint: Blueprint) -> list[Cha
 
 def user_changes(blueprint: Blueprint, state: HostState, lines: UserLines) -> list[Change]:
     """See `Site.accept_logins`. The host edits its files, because their secrets never leave it."""
-    if state.restoring:
-        return []
     processes = {one.config: one.process for one in blueprint.instances if state.path(one.config).kind == "file"}
     edits = []
     for change in all_changes(blueprint, state).of(Stage.FILES):
