@@ -13,6 +13,7 @@ pytestmark = [pytest.mark.long, pytest.mark.engine, pytest.mark.timeout(1800)]
 
 KILLED_FAILOVER = Case("restart", "kill", 1, at="SENTINEL FAILOVER", crash="none", then="reverted")
 UNCHECKED_LIMIT = Case("evicting-unasked")
+OPENING_REBUILD = Case("rebuild", "kill", 3, at="sentinel SENTINEL SET", crash="host")
 
 
 @pytest.fixture(scope="module")
@@ -52,9 +53,15 @@ def test_the_same_cases_pass_today(tmp_path, mode, case):
         ("sentinel", "new-password", "ansible-parts", 12),
         ("cluster", "setting", "ansible", 6),
         ("cluster", "lost-shards", "", 20),
+        ("standalone", "backup", "", 6),
+        ("standalone", "backup-drill", "", 20),
+        ("sentinel", "restore-keys", "", 4),
+        ("cluster", "import", "", 15),
+        ("standalone", "cut-over", "", 9),
+        ("standalone", "remove", "", 2),
     ],
 )
-def test_a_sample_of_plays_and_restores(tmp_path, mode, change, front_end, effects):
+def test_a_sample_of_plays_and_verbs(tmp_path, mode, change, front_end, effects):
     with Loopback(tmp_path / "project", mode) as site:
         verdict = Search(site, 1, [CHANGES[change]], by=front_end).among_first(effects)
     print(verdict)
@@ -62,12 +69,8 @@ def test_a_sample_of_plays_and_restores(tmp_path, mode, change, front_end, effec
     assert verdict.last_effect
 
 
-@pytest.mark.parametrize("change", ["remove", "prune", "backup", "rebuild"])
-def test_every_effect_of_the_verbs_that_the_fake_lacks(tmp_path, change):
-    ends = 0
-    with Loopback(tmp_path / "project", "standalone", node_timeout=1) as site:
-        for verdict in Search(site, 1, [CHANGES[change]]).every_effect():
-            print(verdict, flush=True)
-            assert verdict.problems == []
-            ends += bool(verdict.last_effect)
-    assert ends > 0
+def test_a_host_crashes_while_a_rebuild_lets_clients_in(tmp_path):
+    with Loopback(tmp_path, "sentinel") as site:
+        verdict = judge(site, OPENING_REBUILD)
+    assert verdict.problems == []
+    assert verdict.last_effect

@@ -134,6 +134,7 @@ def _state(hosts: Hosts, blueprint: Blueprint) -> HostState:
         data=tuple((name, DataState(1 if one.snapshot else None, bool(one.aof))) for name, one in servers.items()),
         appendonly=tuple((name, lines_of(text).get("appendonly", "")) for name, text in configs.items()),
         config_lines=tuple(configs.items()),
+        restoring=tuple(name for name, text in configs.items() if "\nrequirepass restoring-" in text),
         adopted=tuple(one.endpoint.port for one in installed),
         units=tuple((one.service, UnitState("loaded", "active", "enabled")) for one in active),
         pidfiles=tuple((one.name, hosts.processes[one.spoken_to].pid) for one in running),
