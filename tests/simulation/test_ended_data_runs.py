@@ -122,6 +122,18 @@ def test_it_notices_a_fence_that_status_does_not_name(mode: str) -> None:
     assert "status does not say how to end the fence after the crash" in flaws
 
 
+def test_it_notices_clients_that_switch_to_keys_which_no_disk_has() -> None:
+    case = ended_at("single: live import, snapshots only", "FUNCTION DELETE", 0, Crash.BRIEF)
+    flaws = flaws_without("imports.control.target.save_snapshots", case, _pretend_to_save)
+    assert "kept" in flaws["data is missing in the end"]
+
+
+def _pretend_to_save(seats, _phase, context) -> dict:
+    """It is an effect, too, so the later ones keep their numbers."""
+    context.transport.ask(dict.fromkeys(seats, (("CONFIG", "REWRITE"),)), timeout=1)
+    return {}
+
+
 def test_it_notices_a_proof_that_outlasts_its_fence() -> None:
     case = ended_at("single: live import", "FUNCTION LOAD REPLACE", -1, Crash.BRIEF, Way.INTERRUPT)
     flaws = flaws_without("app.imports.cut_over.put_marks_back", case)

@@ -532,6 +532,15 @@ def test_a_run_that_is_killed_after_its_proof_never_copies_over_new_writes(tmp_p
 
 
 @long
+def test_a_target_with_snapshots_only_has_saved_the_keys_when_clients_may_switch(tmp_path, source) -> None:
+    with deployment(tmp_path / "new", 3) as into:
+        proof = "app.imports.cut_over.CutOver.fence_and_prove"
+        into.signalled("SIGKILL", proof, url_of(source), *CUT_OVER).ends(-signal.SIGKILL)
+        snapshots = b"".join(file.read_bytes() for file in into.directory.glob("servers/**/dump.rdb"))
+    assert snapshots.count(b"key:") == 100
+
+
+@long
 @pytest.mark.parametrize("way", ["--cut-over", "--lift-fence"])
 def test_status_has_both_ways_out_of_a_killed_cut_over(source, into, way) -> None:
     into.signalled("SIGKILL", "imports.control.fence.Fence.require_set", url_of(source), *CUT_OVER).ends(

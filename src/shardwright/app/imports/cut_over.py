@@ -47,6 +47,8 @@ class CutOver:
         """Set this mark, and wait for a moment when little is left to copy."""
         self._target.mark(mark)
         self._unproved = mark
+        # Clients switch before the last save. A crash in between must not take all keys, and the mark that says so.
+        self._target.save()
         shards = self._copy.look()
         self._primaries = [shard.primary for shard in shards]
         self._replicas, self._unfenced = self._fence.replicas_of(shards)

@@ -258,9 +258,13 @@ class Target:
         Wait(self.context.clock, REPLICA_SECONDS, 0.005, work=work).until(look, too_slow)
 
     def make_durable(self) -> None:
-        """Wait for the replicas and the disks. Primaries without an append-only file save a snapshot."""
+        """Wait for the replicas and the disks."""
         self.await_replicas()
         self._sync(self.primaries)
+        self.save()
+
+    def save(self) -> None:
+        """Have the primaries save a snapshot, if that is their only file."""
         if self._saves:
             memory = sum(load.memory for load in self.loads().values())
             phase = Phase("save", (), Until.WHOLE, SECONDS * len(self.shards) + memory / SLOWEST)

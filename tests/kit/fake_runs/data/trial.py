@@ -203,7 +203,12 @@ class DataTrial(Trial):
             request = request if self._way_out() or self._way_out("loses-shard") else DEPLOY
         self.clock.sleep(1.0)  # a backup is named after its second
         failure = self._run(fields, request, Effects(after_each=self.clients.work))
-        if self._is_refused_as_done(failure):
+        # Once clients have switched, a new copy would delete what they have written. Nobody allows that.
+        if self.is_live and self.may_write and HazardKind.DELETES_KEYS in failure:
+            # The snapshot from before the fence lacks only the last changes, and `status` says so.
+            if self._has_crashed and "persistence" in fields and self._way_out():
+                self._note("data is missing in the end", sorted(self.missing))
+                return
             failure = ""
         elif self._may_ask and (consenting := _with_consent(request, failure)):
             failure = self._run(fields, consenting, Effects())
@@ -227,10 +232,6 @@ class DataTrial(Trial):
         if self._has_crashed or (self.source and self.case.way is Way.ERROR):
             return True
         return self.is_live and self.case.way is Way.SILENCE and "do not lift" in self._way_out()
-
-    def _is_refused_as_done(self, failure: str) -> bool:
-        """After a whole cut-over, the same command is a new import, which would delete what clients have written."""
-        return self.is_live and self.may_write and HazardKind.DELETES_KEYS in failure and not self._way_out()
 
     def _lacking(self) -> Iterator[str]:
         for key, value in (KEYS | (self.source.values if self.source else {})).items():
@@ -322,6 +323,12 @@ class SentinelDataTrial(DataTrial, SentinelTrial):
 
     def load_library(self, code: bytes) -> None:
         self.call(b"FUNCTION", b"LOAD", code)
+
+    def victim(self):
+        victim = super().victim()
+        if not victim.has_aof:  # the crash alone loses what clients have written since the last snapshot
+            self.clients.values = {}
+        return victim
 
 
 @contextmanager

@@ -23,6 +23,7 @@ BY_DEPLOY = "deploy again: it assigns them"
 """What `status` says once a lost shard has all its keys, but not its slots."""
 CLIENT_LIMIT = {"settings": {"maxmemory-clients": 100_000_000}}
 """Runs lift it while they write keys."""
+SNAPSHOTS_ONLY = {"persistence": {"aof": False, "save": ["3600 1"]}}
 MODES = {"cluster": {}, "Sentinels": SENTINELS | CLIENT_LIMIT, "single": SINGLE | CLIENT_LIMIT}
 
 
@@ -76,6 +77,10 @@ for _mode, _fields in MODES.items():
         DATA_VERBS[f"{_mode}: {_name}"] = replace(_verb, before=_fields, backup_of=_mode)
     _other = "single" if _mode == "cluster" else "cluster"
     DATA_VERBS[f"{_mode}: rebuild key by key"] = replace(_BY_KEY, before=_fields, backup_of=_other)
+# Saves are effects, too. A single server falls back to the last one.
+for _name in ("cluster: restore", "single: rebuild", "single: import of files", "single: live import"):
+    _verb = DATA_VERBS[_name]
+    DATA_VERBS[f"{_name}, snapshots only"] = replace(_verb, before=_verb.before | SNAPSHOTS_ONLY)
 DATA_VERBS["cluster: restore of a lost shard"] = DataVerb(
     CLIENT_LIMIT,
     request=replace(_REBUILD.request, into=Into.LOST_SHARDS, allow=(HazardKind.LOSES_SHARD,)),
