@@ -229,6 +229,13 @@ def opening(b: Bench) -> None:
         other.close()
 
 
+def users(b: Bench) -> None:
+    """Another user than `default`. To turn it off ends no connection."""
+    b.say(0, "ACL SETUSER app on >pw ~* +acl +ping", "AUTH app wrong", "AUTH app pw", "ACL WHOAMI")
+    b.log.append(b.error(0, "DBSIZE").split()[0])
+    b.say(0, "ACL DRYRUN app PING", "ACL SETUSER app off", "PING", "AUTH app pw", "AUTH default any", "FUNCTION LIST")
+
+
 CONVERSATIONS: list[tuple[Callable[[Bench], None], int, str | None]] = [
     (fresh, 1, None),
     (settings, 1, None),
@@ -238,6 +245,7 @@ CONVERSATIONS: list[tuple[Callable[[Bench], None], int, str | None]] = [
     (importing, 4, None),
     (passwords, 2, "pw"),
     (opening, 1, None),
+    (users, 1, None),
 ]
 
 

@@ -23,7 +23,10 @@ from shardwright.modes.replication.control import last_writes
 from shardwright.modes.security.control import tls_change
 from shardwright.modes.sentinel.control import fail_over
 from shardwright.modes.sentinel.control.ban_greetings import GreetingBan
+from shardwright.platforms.hosts.changes.plan import file_changes
+from shardwright.server.appendonly import APPENDONLY
 from shardwright.server.pending_settings import FileChange
+from shardwright.server.temporary_settings import STOPPING
 
 SEED = int(os.environ.get("SHARDWRIGHT_SIM_SEED", "0"))
 BY_KEY, FIRST = "more shards, by key", "first deploy, Redis"
@@ -243,6 +246,13 @@ def test_it_notices_a_killed_stop_that_status_does_not_name(monkeypatch) -> None
     assert "clients are not served before the crash" in unexcused(case)
 
 
+def test_it_notices_a_mark_that_the_killed_stop_of_a_cluster_leaves(monkeypatch) -> None:
+    case = Case("stop", last_effect("stop", "CLIENT PAUSE WRITE"), Way.KILL, Crash.BRIEF, reverted=True)
+    assert unexcused(case) == {}
+    monkeypatch.setattr(last_writes, "STOPPING", replace(STOPPING, value="136"))
+    assert "acllog-max-len 136" in unexcused(case)["something remains"]
+
+
 def test_it_notices_a_first_replica_that_no_sentinel_could_promote(monkeypatch) -> None:
     edit = "single: replicas and Sentinels"
     first_copy = 1 + [effect.name for effect in effects_of(edit)].index("CONFIG SET")
@@ -250,3 +260,73 @@ def test_it_notices_a_first_replica_that_no_sentinel_could_promote(monkeypatch) 
     monkeypatch.setattr("shardwright.modes.sentinel.plan.serves_alone", lambda *_: False)
     first_copy -= 3  # the three Sentinels now come later
     assert "clients are not served after the crash" in unexcused(Case(edit, first_copy, Way.KILL, Crash.BRIEF))
+
+
+def nothing(*_, **__) -> tuple[()]:
+    return ()
+
+
+def without_cas(files, state):
+    return file_changes([file for file in files if not file.path.endswith(".crt")], state)
+
+
+def unmarked(text: str, value: str) -> str:
+    return APPENDONLY.sub(f"appendonly {value}", text)
+
+
+HOSTS, SECURITY = "platforms.hosts.changes", "modes.security"
+BUGS = {
+    "files get logins first": ("app.deploy.stages.Deploy.prepare_running_servers", nothing),
+    "files stay": ("server.pending_settings.FileChange.text", lambda change, _taken: change.before),
+    "files switch the bus first": ("app.hosts.pending_settings.PendingSettings.switches_bus", nothing),
+    "hosts don't follow the bus": (f"{SECURITY}.control.tls_change.TlsChange._announce_switch", nothing),
+    "no port opens": (f"{SECURITY}.tls_phases.Change.opens", nothing),
+    "no certificate is loaded": (f"{SECURITY}.control.certificate_renewal.CertificateRenewal.apply", nothing),
+    "no CA is loaded": (f"{SECURITY}.tls_phases.Change.trusts", False),
+    "files are missing": (f"{HOSTS}.plan.file_changes", nothing),
+    "no CA is written": (f"{HOSTS}.plan.file_changes", without_cas),
+    "files switch persistence first": (f"{HOSTS}.plan.with_appendonly", lambda text, _value: text),
+    "that switch has no mark": (f"{HOSTS}.plan.with_appendonly", unmarked),
+    "nothing starts": (f"{HOSTS}.power.start_changes", nothing),
+    "data is deleted": ("app.hosts.removal.HostRemoval._with_data", True),
+    "data stays": (f"{HOSTS}.removal._data", nothing),
+    "no version stays": (f"{HOSTS}.prune_engines.KEPT", 0),
+}
+UNLINKED, REMAINS, FAILS = "a replica is not linked after the crash", "something remains", "the next run fails"
+IN_EACH_MODE = [
+    ("new CA trusted", 1, Crash.BRIEF, "no CA is written", "a server can't start"),
+    ("new CA used", 1, Crash.NONE, "no certificate is loaded", REMAINS),
+    ("old CA dropped", 1, Crash.NONE, "no CA is loaded", REMAINS),
+    ("TLS on after a removal", 1, Crash.NONE, "no CA is written", "a server can't start"),
+    ("TLS off after a removal", 1, Crash.NONE, "files are missing", FAILS),
+    ("remove", 1, Crash.NONE, "data is deleted", "writes are lost"),
+    ("remove with data", 1, Crash.NONE, "data stays", FAILS),
+    ("prune", 1, Crash.NONE, "no version stays", FAILS),
+]
+
+
+@pytest.mark.long
+@pytest.mark.parametrize(
+    ("edit", "last", "crash", "bug", "flaw"),
+    [
+        ("user of an application", 1, Crash.NONE, "files stay", REMAINS),
+        ("user turned off", 0, Crash.BRIEF, "files stay", REMAINS),
+        ("users of the members", 1, Crash.LASTING, "files get logins first", UNLINKED),
+        ("TLS on", 1, Crash.LASTING, "files switch the bus first", UNLINKED),
+        ("TLS off", 4, Crash.LASTING, "hosts don't follow the bus", "clients are not served after the crash"),
+        ("port without TLS opened", 1, Crash.NONE, "no port opens", REMAINS),
+        ("port without TLS closed", 0, Crash.BRIEF, "files stay", REMAINS),
+        ("setting of TLS", 0, Crash.BRIEF, "files stay", REMAINS),
+        ("new certificates", 1, Crash.NONE, "no certificate is loaded", REMAINS),
+        ("append-only file on", 1, Crash.BRIEF, "files switch persistence first", "writes are lost"),
+        ("append-only file off", 15, Crash.BRIEF, "that switch has no mark", "writes are missing after the crash"),
+        ("start", 0, Crash.NONE, "nothing starts", FAILS),
+        *((mode + edit, *rest) for mode in ("", "Sentinels: ", "single: ") for edit, *rest in IN_EACH_MODE),
+    ],
+)
+def test_it_notices_a_bug(monkeypatch, edit: str, last: int, crash: Crash, bug: str, flaw: str) -> None:
+    case = Case(edit, last, Way.KILL, crash)
+    assert unexcused(case) == {}
+    name, replacement = BUGS[bug]
+    monkeypatch.setattr(f"shardwright.{name}", replacement)
+    assert flaw in unexcused(case)

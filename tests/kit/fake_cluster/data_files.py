@@ -16,7 +16,7 @@ class DataFiles:
 
     snapshot: DataFile | None = None
     aof: DataFile | None = None
-    rewrites = 0
+    rewrites, last_write = 0, 0.0
 
     @property
     def has_aof(self) -> bool:

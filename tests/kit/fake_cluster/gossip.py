@@ -23,7 +23,7 @@ def cron(s: FakeServer) -> None:
     now, timeout = s.clock.now(), s.timeout
     handshake_limit = max(timeout, 1.0)
     suspected = False
-    if s.settings.get("cluster-link-sendbuf-limit") == "1":
+    if s.settings.get("cluster-link-sendbuf-limit") == "1" and s.number >= (7, 2):
         for peer in s.peers.values():
             bus.close(peer.link)
             bus.close(peer.inbound)

@@ -64,8 +64,8 @@ class FakeAccess:
         lines = []
         for one in blueprint.servers:
             server = hosts.processes[one.seat]
-            ending = "crashed" if server.running or one.seat in hosts.crashed else "primary"
-            role = "replica" if hosts.is_replica(server) else ending
+            disk = hosts.disk(server)
+            role = "replica" if disk.replica else "crashed" if disk.crashed else "primary"
             lines.append(f"{one.endpoint.port} {role} {'full' if server.aof or server.snapshot else 'empty'}")
         return Output(True, tuple(lines), ())
 

@@ -95,9 +95,11 @@ class ClusterTrial(Trial):
         return rivals
 
     def unlinked(self) -> list[str]:
-        """The replicas of primaries with slots that get no writes. No engine can copy a newer one."""
+        """The replicas and replaced primaries that get no writes. No engine can copy a newer one."""
         owners = {(server.id, server.version) for server in self.cluster.servers if server.owned}
         replicas = [server for server in self.cluster.servers if (server.myself.primary_id, server.version) in owners]
+        served = {server.owned for server in self.cluster.servers if server.running and server.ok} - {0}
+        replicas += [one for one in self.cluster.servers if one.running and not one.ok and one.owned in served]
         return [str(server.seat) for server in replicas if not server.copying.up]
 
     def victim(self) -> FakeServer:

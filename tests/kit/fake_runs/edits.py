@@ -59,6 +59,7 @@ class Edit:
         repeats: whether the same run can follow. A drill refuses a cluster whose primaries are not spread.
         aftermath: seconds for which the run is meant to keep a host down, even if it has ended.
         way_out: the run is meant to keep clients out. Then a hint of `status` must match this pattern.
+        surveyed: whether runs compare the disks if a server is down. That needs append-only files.
     """
 
     before: Fields = field(default_factory=dict)
@@ -72,6 +73,7 @@ class Edit:
     repeats: bool = True
     aftermath: float = 0.0
     way_out: str = ""
+    surveyed: bool = False
 
     @property
     def after(self) -> Fields:
@@ -179,7 +181,7 @@ _RETIRED = {"security": {"password": {"env": "NEW"}, "retired": {"env": "OLD"}}}
 _ONLY_NEW = {"security": {"password": {"env": "NEW"}}}
 _SNAPSHOTS, _AOF = ({"persistence": {"aof": aof, "save": ["3600 1"]}} for aof in (False, True))
 _PLAIN, _BESIDE, _ONLY_TLS = {"tls": False}, *({"tls": {"port_offset": 100, "plain": plain}} for plain in (True, False))
-_DOWN = "shardwright (start|deploy)"
+_DOWN = {"way_out": "shardwright (start|deploy)", "surveyed": True}
 IN_ALL_MODES = {
     "user of an application": Edit(change=users("app")),
     "user turned off": Edit(users("app"), {"users": {"app": {"role": "none"}}}),
@@ -188,21 +190,21 @@ IN_ALL_MODES = {
     "new CA used": _new_certificates("both CAs", "of the new CA"),
     "old CA dropped": _new_certificates("of the new CA", "only the new CA"),
     "setting of TLS": Edit({"tls": {"auth_clients": "yes"}}, {"tls": {"auth_clients": "no"}}),
-    "TLS on after a removal": Edit(change={"tls": True}, incident=_remove_all, reverts=False, way_out=_DOWN),
-    "TLS off after a removal": Edit({"tls": True}, _PLAIN, incident=_remove_all, reverts=False, way_out=_DOWN),
+    "TLS on after a removal": Edit(change={"tls": True}, incident=_remove_all, reverts=False, **_DOWN),
+    "TLS off after a removal": Edit({"tls": True}, _PLAIN, incident=_remove_all, reverts=False, **_DOWN),
     "append-only file off": Edit(_AOF, _SNAPSHOTS),
     "append-only file on": Edit(_SNAPSHOTS, _AOF),
-    "stop": Edit(request=Request(Command.STOP), way_out="shardwright start"),
-    "start": Edit(request=Request(Command.START), incident=_stop_all, way_out=_DOWN),
-    "remove": Edit({"tls": True}, request=Request(Command.REMOVE), way_out=_DOWN),
-    "remove with data": Edit(request=Request(Command.REMOVE, delete_data="cache"), reverts=False, way_out=_DOWN),
+    "stop": Edit(request=Request(Command.STOP), way_out="shardwright start", surveyed=True),
+    "start": Edit(request=Request(Command.START), incident=_stop_all, **_DOWN),
+    "remove": Edit({"tls": True}, request=Request(Command.REMOVE), **_DOWN),
+    "remove with data": Edit(request=Request(Command.REMOVE, delete_data="cache"), reverts=False, **_DOWN),
     "prune": Edit(request=Request(Command.PRUNE), incident=_leave_programs, reverts=False),
 }
 EDITS = {
     **IN_ALL_MODES,
     "users of the members": Edit(change=users("operator", "replication")),
     "TLS on": Edit(_PLAIN, _BESIDE),
-    "TLS off": Edit(_BESIDE, _PLAIN),
+    "TLS off": Edit({**_BESIDE, "engine": REDIS_7}, _PLAIN),
     "port without TLS closed": Edit(_BESIDE, _ONLY_TLS),
     "port without TLS opened": Edit(_ONLY_TLS, _BESIDE),
     "first deploy, Valkey": Edit(bare=True, reverts=False),

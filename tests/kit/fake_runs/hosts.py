@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from abc import ABC, abstractmethod
 from collections import defaultdict
+from dataclasses import replace
 from functools import partial
 
 from tests.kit.fake_cluster import tls
@@ -12,12 +13,14 @@ from tests.kit.fake_cluster.cluster import FakeCluster
 from tests.kit.fake_cluster.commands import execute
 from tests.kit.fake_cluster.data_files import DataFiles
 from tests.kit.fake_cluster.replication import ENDLESS, close_all
+from tests.kit.fake_cluster.reports import nodes
 from tests.kit.fake_cluster.server import FakeServer
 from tests.kit.fake_cluster.session import Session
 from tests.kit.fake_cluster.settings import is_unusable, lines_of, settings_in
 from tests.kit.fake_cluster.users import users_in
 
 from shardwright.app.environment import Environment
+from shardwright.model.disk import Disk, Position
 from shardwright.model.reboot import Note
 from shardwright.model.seat import Seat
 from shardwright.server.appendonly import SWITCHING
@@ -37,6 +40,7 @@ class Hosts(ABC):
         waiting: the servers that their guard keeps down.
         crashed: the processes that have not ended in order.
         marked: those that have a data directory.
+        is_surveyed: see `Edit.surveyed`.
         boots: how often each host has rebooted.
         notes: what `reboot` keeps on the hosts.
     """
@@ -52,6 +56,7 @@ class Hosts(ABC):
         self.waiting: set[Seat] = set()
         self.crashed: set[Seat] = set()
         self.marked: set[Seat] = set()
+        self.is_surveyed = False
         self.boots = dict.fromkeys(sorted(seat.host for seat in processes), 0)
         self.notes: dict[str, Note] = {}
 
@@ -63,8 +68,17 @@ class Hosts(ABC):
     def end(self, process, *, in_order: bool, host_lost: bool = False) -> None: ...
 
     @abstractmethod
-    def is_replica(self, server) -> bool:
-        """Whether its disk says so."""
+    def saved_role(self, server) -> Disk: ...
+
+    def disk(self, server) -> Disk:
+        """What the survey reads of a server. It knows only append-only files."""
+        disk = self.saved_role(server)
+        disk = replace(disk, running=server.running, crashed=server.running or server.seat in self.crashed)
+        if not self.is_surveyed or server.aof is None:
+            return disk
+        ended = self.clock.now() if server.running else server.aof.written
+        complete = server.last_write if disk.replica else ended
+        return replace(disk, position=Position(server.last_write, complete, by_write=True))
 
     def processes_on(self, host: str) -> list:
         return [process for seat, process in self.processes.items() if seat.host == host]
@@ -162,8 +176,8 @@ class FakeHosts(Hosts):
             server.save_on_exit()
         self.cluster.kill(server, host_lost=host_lost)
 
-    def is_replica(self, server: FakeServer) -> bool:
-        return server.myself.replica
+    def saved_role(self, server: FakeServer) -> Disk:
+        return Disk(replica=server.myself.replica, nodes=nodes(server))
 
 
 def with_newer_file(text: str, server: DataFiles) -> str:

@@ -11,6 +11,8 @@ from abc import ABC, abstractmethod
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, replace
 from enum import StrEnum
+from types import SimpleNamespace
+from unittest.mock import patch
 
 from tests.kit.fake_cluster.transport import Killed
 from tests.kit.fake_cluster.users import digest, users_in
@@ -18,6 +20,7 @@ from tests.kit.fake_runs.edits import FORMER_PROGRAMS, NEW, NODE_TIMEOUT, VERBS,
 from tests.kit.fake_runs.effects import Effects, Way
 from tests.kit.fake_runs.site import RESTART_SECONDS, FakeSession
 
+from shardwright.app.data_safety import recovery
 from shardwright.app.health.status import status
 from shardwright.app.request import Request
 from shardwright.errors import ShardwrightError
@@ -76,7 +79,7 @@ class Trial(ABC):
         self.flaws: dict[str, str] = {}
         self._has_crashed = False
         self.set_up()
-        self.clock = self.hosts.clock
+        self.clock, self.hosts.is_surveyed = self.hosts.clock, self.edit.surveyed
         self.effects = Effects(case.last, case.way, self.clients.work)
         self.clock.every(1.0, self.clients.work)
 
@@ -137,7 +140,7 @@ class Trial(ABC):
     def _run(self, fields: Fields, request: Request, effects: Effects) -> str:
         session = self.session(fields, request, effects)
         try:
-            with session.resources:
+            with session.resources, patch.object(recovery, "time", SimpleNamespace(time=self.hosts.clock.now)):
                 if session.verb.looks:
                     session.look()
                 VERBS[request.command](session)

@@ -8,7 +8,7 @@ from dataclasses import dataclass, replace
 from functools import cache, partial
 from types import SimpleNamespace
 
-from tests.kit.fake_cluster.reports import nodes
+from tests.kit.fake_cluster.data_files import DataFiles
 from tests.kit.fake_runs.access import FakeAccess, HostsInTurn
 from tests.kit.fake_runs.bus_switch import follow_bus, renew_bus
 from tests.kit.fake_runs.effects import CountedTransport, Effects
@@ -92,16 +92,30 @@ class FakeSite(HostsInTurn):
         return [seat.name for seat in self.wanted if seat not in self.hosts.started_with]
 
     def needs_survey(self) -> bool:
-        return False  # fake data files have no positions to compare
+        return self.hosts.is_surveyed and not all(server.running for server in self._servers())
+
+    def _servers(self) -> list:
+        return [process for process in self.hosts.processes.values() if isinstance(process, DataFiles)]
 
     def disks(self, stopped: Collection[Seat]) -> dict[Seat, Disk]:
-        disks = {}
-        for server in self.hosts.cluster.servers:
-            if self.effects.reaches(server.seat.host):
-                disks[server.seat] = Disk(running=server.running, replica=server.myself.replica, nodes=nodes(server))
-            else:
-                disks[server.seat] = Disk(unknown="its host does not answer")
-        return disks
+        silent = Disk(unknown="its host does not answer")
+        return {
+            one.seat: self.hosts.disk(one) if self.effects.reaches(one.seat.host) else silent for one in self._servers()
+        }
+
+    def start_installed(self, seats: Collection[Seat]) -> None:
+        self.power().start_installed(seats)
+
+    def set_aside(self, seats: Collection[Seat]) -> None:
+        for seat in seats:
+            self.effects.batch(seat.host, "set aside", partial(self._set_aside, self.hosts.processes[seat]))
+
+    def _set_aside(self, server: DataFiles) -> None:
+        self.hosts.stop(server)
+        server.aof = server.snapshot = None
+
+    def mark_disks(self, seats: Collection[Seat], mark: object) -> None:
+        """The guard's model waits for no stopped replica, so it needs no mark to lead."""
 
     def accept_logins(self, lines: UserLines) -> None:
         for host in self.blueprints:

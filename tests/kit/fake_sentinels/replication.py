@@ -39,6 +39,8 @@ class Replication:
                 replica.receive()
 
     def receive(self) -> None:
+        if self.server.keys != self.source.server.keys:
+            self.server.last_write = self.clock.now()
         self.offset, self.server.keys = self.source.offset, self.source.server.keys
         self.server.append()
 

@@ -69,7 +69,7 @@ class Server(Process, DataFiles):
             return NO_REPLICAS
         if self.is_paused:
             return PENDING
-        self.keys = keys
+        self.keys, self.last_write = keys, self.clock.now()
         self.append()
         self.replication.advance()
         return None

@@ -9,6 +9,7 @@ from tests.kit.fake_sentinels.sentinel import Sentinel
 from tests.kit.fake_sentinels.server import Server
 
 from shardwright.app.environment import Environment
+from shardwright.model.disk import Disk
 from shardwright.model.seat import Seat
 
 
@@ -44,5 +45,5 @@ class SentinelHosts(Hosts):
         else:
             process.kill()
 
-    def is_replica(self, server: Server) -> bool:
-        return bool(server.saved_primary)
+    def saved_role(self, server: Server) -> Disk:
+        return Disk(replica=bool(server.saved_primary), follows=server.saved_primary)

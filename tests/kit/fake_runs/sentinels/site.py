@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection
+from collections.abc import Callable
 from contextlib import closing
 from functools import partial
 
@@ -11,8 +11,6 @@ from tests.kit.fake_runs.effects import identity_of
 from tests.kit.fake_runs.site import FakeSession, FakeSite
 from tests.kit.fake_sentinels.transport import Transport
 
-from shardwright.model.disk import Disk
-from shardwright.model.seat import Seat
 from shardwright.modes.replication.control.last_writes import end_pause_of_stop
 
 
@@ -29,15 +27,6 @@ class SentinelSite(FakeSite):
         if not all(one.running for one in self.hosts.sentinels if one.seat in self.wanted):
             with closing(self.session.transport()) as transport:
                 end_pause_of_stop(self.environment.servers.nodes, transport)
-
-    def disks(self, stopped: Collection[Seat]) -> dict[Seat, Disk]:
-        disks = {}
-        for server in self.hosts.servers:
-            if self.effects.reaches(server.seat.host):
-                disks[server.seat] = Disk(running=server.running, replica=bool(server.saved_primary))
-            else:
-                disks[server.seat] = Disk(unknown="its host does not answer")
-        return disks
 
 
 class SlowClock:
