@@ -35,7 +35,7 @@ while_advancing() {
 }
 
 # CHOOSER HOST PORT REPLICA...: lets a primary serve on until a replica is ready: in step, and with that copy on its disk.
-# CHOOSER is guard or sentinel. A Sentinel may choose any replica that is in step.
+# CHOOSER is guard or sentinel. A Sentinel may choose any replica, even one whose copy ends just then: so all must be ready.
 await_successor() {
     workers=''
     (while_advancing 'a replica that has its copy on disk' lacks_successor "$@")
@@ -46,21 +46,18 @@ lacks_successor() {
     case $said in *role:master*) ;; *) return 1 ;; esac
     # A stop has 15 minutes in all. Without an append-only file, the last save may need most of them.
     case $said in *aof_enabled:1*) longest=600 ;; *) longest=120 ;; esac
-    chooser=$1 progress='' in_step='' unsaved=''
+    chooser=$1 progress='' in_step=''
     case $said in *state=wait_bgsave*_in_progress:1*) progress=$(progress_lines) ;; esac
     shift 3
     for replica in "$@"; do look_at_successor "$replica"; done
-    [ "$chooser" != sentinel ] || [ -z "$unsaved" ] || return 0
-    [ -z "$in_step" ] && [ -n "$progress" ]
+    [ "$chooser" = sentinel ] || [ -z "$in_step" ] || return 1
+    [ -n "$progress" ]
 }
 
 look_at_successor() { # HOST:PORT
     talk "${1%:*}" "${1##*:}" 'INFO replication' 'INFO persistence'
     case $?:$said in
-    0:*master_link_status:up*)
-        is_rewriting || { in_step=yes && return; }
-        unsaved=yes
-        ;;
+    0:*master_link_status:up*) is_rewriting || { in_step=yes && return; } ;;
     0:*master_sync_in_progress:1* | 0:*loading:1*) ;;
     2:*) case $workers in *" $1 "*) ;; *) return ;; esac ;; # one that frees its old keys answers nobody
     *) return ;;

@@ -150,3 +150,22 @@ def test_a_stop_waits_for_a_successor_and_no_client_waits_for_a_last_save(tmp_pa
         made.must("restart", ".", f"here:{primary}")
         assert log_of(made, primary).count("Saving the final RDB snapshot") == saves == 1
         made.assert_kept()
+
+
+@pytest.mark.long
+def test_a_stop_under_sentinels_waits_for_the_copy_of_each_replica(tmp_path):
+    with under(QUICK, tmp_path, "sentinel", "redis-7.0") as made:
+        primary, ready, late = made.largest_shard()
+        slow_down(made.at(late), load=15, save=5)
+        begin_full_copy(made.at(primary), "{a0}filler")
+        made.await_field(late, "loading", 1)
+        made.await_field(ready, "master_link_status", "up")
+
+        words = [made.base / f"prefix/{made.name}/shardwright-guard", "handover", str(primary)]
+        subprocess.run(words, check=True, timeout=300)
+
+        assert "master" in (made.at(ready).info()["role"], made.at(late).info()["role"])
+        since_copy = log_of(made, late).rpartition("Full resync from")[2]
+        before_failover = re.split("MASTER MODE enabled|REPLICAOF", since_copy)[0]
+        assert "Background AOF rewrite finished successfully" in before_failover
+        slow_down(made.at(late))

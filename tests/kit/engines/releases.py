@@ -118,7 +118,7 @@ def of_conda(product: str, series: str) -> Path:
             words = ["micromamba", "create", "-qy", "-p", prefix, "-c", "conda-forge", f"{product}-server={series}"]
             done = subprocess.run(words, capture_output=True, text=True, timeout=600)
             if done.returncode:
-                raise Missing(f"no {product} {series} from conda-forge: {done.stderr[-200:]}")
+                raise Missing(f"no {product} {series} from conda-forge: {done.stderr[-200:] or 'micromamba failed'}")
     return prefix / "bin" / f"{product}-server"
 
 
