@@ -25,7 +25,7 @@ from dataclasses import replace
 from shardwright.frontends.cli import main
 from shardwright.modes.cluster.plan import reshard
 planned = reshard._step
-reshard._step = lambda *given: replace(planned(*given), atomic=True)
+reshard._step = lambda *given, **named: replace(planned(*given, **named), atomic=True)
 main()
 """
 """shardwright without the rule that slots move key by key if there are several databases."""
