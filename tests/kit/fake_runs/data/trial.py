@@ -300,6 +300,10 @@ class ClusterDataTrial(DataTrial, ClusterTrial):
         transport = self.session(self.edit.before, DEPLOY, Effects()).transport()
         transport.ask({one.seat: [("FUNCTION", "LOAD", code)] for one in self.servers() if one.owned}, timeout=1)
 
+    def is_replaceable(self, victim) -> bool:
+        """While a shard is lost, no failover would bring the cluster up, with or without the run."""
+        return sum(bool(server.owned) for server in self.servers()) == 3 and super().is_replaceable(victim)
+
     def victim(self):
         """Also a primary that has no slots yet."""
         seat = self.effects.fatal and self.effects.fatal.seat
