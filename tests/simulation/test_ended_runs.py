@@ -128,6 +128,10 @@ def test_an_interrupt_leaves_no_sentinel_watching_alone() -> None:
     assert unexcused(Case(edit, last_effect(edit, "SENTINEL MONITOR") - 2, Way.INTERRUPT, Crash.BRIEF)) == {}
 
 
+def test_a_second_start_spreads_the_primaries_although_all_servers_run() -> None:
+    assert unexcused(Case("start", last_effect("start", "start services"), Way.KILL, Crash.LASTING)) == {}
+
+
 # The judge can fail: each of these takes one safeguard out of the product.
 
 

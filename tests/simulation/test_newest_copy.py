@@ -93,7 +93,8 @@ def session_of(day: BadDay, command: Command, **options):
         is_held=bool,
         release=id,
     )
-    day.power, day.await_ready, day.verify = lambda: power, id, lambda *_, **__: None
+    day.power, day.await_ready = lambda: power, id
+    day.verify = lambda *_, **__: SimpleNamespace(report=SimpleNamespace(findings=()))
     day.spread_primaries = day.save_settings = id
     # No run here may skip a member, so none needs to be found.
     day.down_members, day.processes = dict, {}

@@ -19,6 +19,7 @@ from shardwright.app.site import Power
 from shardwright.model.plan import Lead, Phase, Plan, Promote, SetAside, Step
 from shardwright.model.process import seat_name
 from shardwright.model.progress import PhaseProgress
+from shardwright.model.report import Report, Severity
 from shardwright.model.seat import Seat
 from shardwright.model.wire import Silence
 from shardwright.model.wording import listed
@@ -128,7 +129,12 @@ class _Starting(Job[StartStep]):
             if self._surveyed:  # replicas may have taken over, so that one host has most primaries
                 session.mode.spread_primaries(context)
             findings = (*session.findings(), *unfinished_findings(session, context.transport))
-            prove(session, session.mode.verify(context, extra_findings=findings), surveyed=bool(self._surveyed))
+            result = session.mode.verify(context, extra_findings=findings)
+            # An earlier start may have ended before that step. Servers that pass the proof keep their roles.
+            if not self._surveyed and _depends_on_one_domain(result.report):
+                session.mode.spread_primaries(context)
+                result = session.mode.verify(context, extra_findings=findings)
+            prove(session, result, surveyed=bool(self._surveyed))
 
     def _rejoin_new_volumes(self, context: RunContext) -> None:
         """A pod whose claim ended with the stop knows no primary. It can join once the Sentinels agree on one."""
@@ -165,6 +171,10 @@ class _Starting(Job[StartStep]):
             if not self.session.environment.spec.mode.sharded:
                 undo_leftovers(self.session.environment.servers, context, sharded=False, only=STOP_FENCE)
             await_loaded(self.session.environment.servers.nodes, context)
+
+
+def _depends_on_one_domain(report: Report) -> bool:
+    return any(one.severity is Severity.ERROR and one.code.endswith("-loss-fatal") for one in report.findings)
 
 
 def _sets_aside(phase: Phase[StartStep]) -> bool:
