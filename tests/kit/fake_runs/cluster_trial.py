@@ -121,8 +121,12 @@ class ClusterTrial(Trial):
         yield from (f"a note on {host}" for host in self.hosts.notes)
         for server in members:
             yield from (f"{difference} on {server.seat}" for difference in self.differences(server, session))
-            if server.migrating or server.importing or server.is_paused:
-                yield f"an open slot or a pause on {server.seat}"
+            if server.migrating or server.importing:
+                yield f"an open slot on {server.seat}"
+            # A move pauses replicas for 5 s. That ends by itself, but the second run may be quicker.
+            ends_soon = server.myself.replica and 0 < server.paused_until - server.clock.now() <= 5
+            if server.is_paused and not ends_soon:
+                yield f"a pause on {server.seat}"
             if sum(not peer.handshake for peer in server.peers.values()) != len(members) - 1:
                 yield f"a former member in the view of {server.seat}"
             for name, value in settings_in(session.site.wanted[server.seat], server.product, server.version).items():
