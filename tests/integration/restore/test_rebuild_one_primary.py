@@ -273,11 +273,13 @@ def test_a_drill_fails_where_the_rebuild_would(saved: Saved, tmp_path: Path) -> 
         for words in (drill, RESTORE):
             assert ((done := made.shardwright(*words)).code, "[backup-does-not-fit]" in done.err) == (4, True), done
 
-        made.write(PODS.format(name=made.name))  # keys are copied to pods
+        made.write(PODS.format(name=made.name))
+        assert (done := made.shardwright(*drill)).proved, done
+        assert SEEDED in " ".join(done.out.split())
+
+        # Without a password, keys are copied.
+        made.write("\n".join(line for line in text.splitlines() if not line.startswith("security:")))
         refused = made.shardwright(*drill)
         option = advised("restore-engine-older", refused.err, "--server").replace("FILE", str(saved.program))
-        assert (done := made.shardwright(*drill, *option.split())).proved, done
-
-        made.write("\n".join(line for line in text.splitlines() if not line.startswith("security:")))
         done = made.shardwright(*drill, *option.split())
         assert (done.proved, "[restore-needs-password]" in done.out) == (True, True), done
