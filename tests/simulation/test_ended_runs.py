@@ -225,7 +225,7 @@ def test_it_notices_what_a_killed_failover_leaves_in_the_file_of_an_old_server(m
     edit = "Sentinels: takeover"
     case = Case(edit, last_effect(edit, "SENTINEL FAILOVER"), Way.KILL, Crash.NONE)
     assert unexcused(case) == {}
-    monkeypatch.setattr("shardwright.modes.sentinel.control.carry_out.SAVE_SETTINGS", ("PING",))
+    monkeypatch.setattr("shardwright.modes.sentinel.control.carry_out.REWRITE_CONFIGURATION", ("PING",))
     assert "min-replicas-to-write 0 in the old file" in unexcused(case)["something remains"]
 
 

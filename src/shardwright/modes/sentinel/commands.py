@@ -16,14 +16,20 @@ from shardwright.modes.sentinel.state import RELEASED
 from shardwright.modes.sentinel.topology import ANNOUNCED_IP, PRIORITY, Topology
 from shardwright.ports import Addresses
 from shardwright.server import users
-from shardwright.server.commands import RELEASE_WRITES, RESET_STATISTICS, config_set, config_set_all, hold_writes
+from shardwright.server.commands import (
+    RELEASE_WRITES,
+    RESET_STATISTICS,
+    REWRITE_CONFIGURATION,
+    config_set,
+    config_set_all,
+    hold_writes,
+)
 from shardwright.server.greeting_ban import lift_ban
 from shardwright.server.logins import admit_commands
 from shardwright.server.temporary_settings import configure_commands
 from shardwright.spec.model import Security
 
 CLOSE_CLIENTS: tuple[Command, ...] = (("CLIENT", "KILL", "TYPE", "normal"), ("CLIENT", "KILL", "TYPE", "pubsub"))
-SAVE_SETTINGS: Command = ("CONFIG", "REWRITE")
 SAVE_SENTINEL: Command = ("SENTINEL", "FLUSHCONFIG")
 """A Sentinel writes and syncs its file, or says that it failed."""
 PASSWORDS_ASKED: tuple[Command, ...] = (("ACL", "LIST"), ("SENTINEL", "CONFIG", "GET", "sentinel-*"))
@@ -107,7 +113,7 @@ def set_option(name: str, option: str, value: str | int) -> Command:
 def follow(primary: Seat, addresses: Addresses) -> tuple[Command, ...]:
     """Make a server a replica of `primary`, also after its next start."""
     at = addresses.endpoint(primary)
-    return ("REPLICAOF", at.host, at.port), SAVE_SETTINGS
+    return ("REPLICAOF", at.host, at.port), REWRITE_CONFIGURATION
 
 
 def step_down(successor: Seat, addresses: Addresses) -> tuple[Command, ...]:

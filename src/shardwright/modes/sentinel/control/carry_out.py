@@ -30,7 +30,7 @@ from shardwright.modes.replication.control.stopped_servers import DOWN_LIMIT
 from shardwright.modes.replication.nat import NAT_HINT
 from shardwright.modes.replication.resync_loop import loop_cause
 from shardwright.modes.run_context import RunContext
-from shardwright.modes.sentinel.commands import SAVE_SETTINGS, commands
+from shardwright.modes.sentinel.commands import commands
 from shardwright.modes.sentinel.control.fail_over import send_failover
 from shardwright.modes.sentinel.control.observe import TIMEOUT, observe
 from shardwright.modes.sentinel.forget_lost import UNLINK_LIMIT, still_linked, strangers
@@ -41,6 +41,7 @@ from shardwright.modes.sentinel.topology import PRIORITY, Topology
 from shardwright.modes.settings.control.read_restart_needs import RestartNeeds
 from shardwright.modes.settings.control.watch_first_server import SettingsTrial
 from shardwright.modes.settings.leftovers import leftovers
+from shardwright.server.commands import REWRITE_CONFIGURATION
 from shardwright.server.error_replies import RefusalReason, reason_of
 from shardwright.server.temporary_settings import SAVED_BY_SENTINELS
 from shardwright.waiting import Wait
@@ -134,7 +135,7 @@ class PhaseRunner:
         batches = {seat: [command for _, command in row] for seat, row in rows.items()}
         for seat, row in rows.items():
             if any(self._undoes_failover(step, before) for step, _ in row):
-                batches[seat].append(SAVE_SETTINGS)  # a server that refuses it has refused the Sentinels, too
+                batches[seat].append(REWRITE_CONFIGURATION)  # a server that refuses it has refused the Sentinels, too
         with postponed(TIMEOUT):  # for example, one Sentinel that watches alone could replace no primary
             answers = transport.ask(batches, timeout=TIMEOUT)
         for seat, answer in answers.items():

@@ -28,14 +28,14 @@ from shardwright.model.progress import Moment, ProgressEvent
 from shardwright.model.seat import Seat
 from shardwright.model.wire import Answer, Command, ReplyError, Silence
 from shardwright.modes.run_context import RunContext
-from shardwright.modes.sentinel.commands import SAVE_SETTINGS, fail_over, follow, shorten_pause, step_down
+from shardwright.modes.sentinel.commands import fail_over, follow, shorten_pause, step_down
 from shardwright.modes.sentinel.control.ban_greetings import GreetingBan
 from shardwright.modes.sentinel.control.greetings import Greetings
 from shardwright.modes.sentinel.control.job_fetches import has_workers, pause_between_fetches
 from shardwright.modes.sentinel.state import State
 from shardwright.modes.sentinel.switchover import leading_sentinel
 from shardwright.modes.sentinel.topology import Topology
-from shardwright.server.commands import RELEASE_WRITES, config_set, hold_writes
+from shardwright.server.commands import RELEASE_WRITES, REWRITE_CONFIGURATION, config_set, hold_writes
 from shardwright.server.replies import Unreadable, number, parse_fields, parse_settings, text_of
 from shardwright.server.temporary_settings import RARE_PINGS, WRITES_WAIT
 from shardwright.waiting import Wait
@@ -105,7 +105,7 @@ def send_failover(step: Failover, topology: Topology, state: State, context: Run
                     ending = [*restore, *shorten_pause(FENCED * 1000)]
                 return failure
 
-            ending = [*step_down(step.node, context.transport), *restore, *ban.lifting(), SAVE_SETTINGS]
+            ending = [*step_down(step.node, context.transport), *restore, *ban.lifting(), REWRITE_CONFIGURATION]
             _attach_replicas(step, state, context)
             # The failover itself usually has the next epoch, and its leader takes only a higher one.
             epoch = 2 + max(watch.epoch for watch in state.watches.values())
