@@ -10,7 +10,7 @@ import pytest
 from hypothesis import HealthCheck, settings
 from tests.kit import durations, outcomes
 from tests.kit.lab.fence import mark_clients
-from tests.kit.scheduling import ByGroup, longest_first, parse_part, share_of, shuffled
+from tests.kit.scheduling import ByGroup, longest_first, parse_part, share_of, shuffled, with_earlier_tests
 from xdist.remote import Producer
 from xdist.scheduler.protocol import Scheduling
 
@@ -90,7 +90,11 @@ def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item
         seconds = {test: duration for test, duration in seconds.items() if test in share}
     # The parts stay the same while their tests pass.
     passed = set(getattr(config, "workerinput", {}).get("passed") or config.stash.get(PASSED, ()))
-    seconds = {test: duration for test, duration in seconds.items() if test not in passed}
+    left = seconds.keys() - passed
+    # A list names only what is missing. A run also needs what earlier tests leave behind.
+    if not config.getoption("--collect-only"):
+        left = with_earlier_tests(left, list(seconds))
+    seconds = {test: duration for test, duration in seconds.items() if test in left}
     config.hook.pytest_deselected(items=[item for item in items if item.nodeid not in seconds])
     by_id = {item.nodeid: item for item in items}
     order = list(seconds)

@@ -1,15 +1,8 @@
 """``--since``: a run leaves out what has passed on a commit, or after it."""
 
-import subprocess
-
 import pytest
+from tests.architecture.commits import commit
 from tests.kit.outcomes import Recorder, passed_since
-
-
-def commit(root):
-    author = ("-c", "user.name=test", "-c", "user.email=test@example.invalid", "-c", "commit.gpgsign=false")
-    for words in (("init", "-q"), ("add", "."), (*author, "commit", "-q", "--allow-empty", "-m", "next")):
-        subprocess.run(["git", *words], cwd=root, check=True, timeout=60)
 
 
 def play(root, test, outcomes="passed passed passed"):

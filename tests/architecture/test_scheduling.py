@@ -1,4 +1,4 @@
-"""``--long`` and ``--part``, as pytest runs them in a small project with our `conftest.py`."""
+"""``--long``, ``--part`` and ``--since``, as pytest runs them in a small project with our `conftest.py`."""
 
 from __future__ import annotations
 
@@ -10,6 +10,7 @@ import sys
 from pathlib import Path
 
 import pytest
+from tests.architecture.commits import commit
 from tests.kit.projects.environments import ROOT
 
 STORY = """
@@ -64,16 +65,22 @@ def project(tmp_path: Path) -> Path:
         (tmp_path / "tests" / name).write_text(text)
     (tmp_path / "tests/durations.json").write_text(json.dumps(SECONDS))
     (tmp_path / "pytest.ini").write_text("[pytest]\npythonpath = .\ntestpaths = tests\nmarkers = long\n")
+    (tmp_path / ".gitignore").write_text("build\n__pycache__\n")
     return tmp_path
 
 
-def passed(project: Path, *options: str, **variables: str) -> list[str]:
-    """The tests that a successful run has passed, in their order."""
+def output_of(project: Path, *options: str, **variables: str) -> list[str]:
     words = [sys.executable, "-m", "pytest", "-p", "xdist", "-rp", *options]
     environ = {"PATH": os.environ["PATH"], "PYTEST_DISABLE_PLUGIN_AUTOLOAD": "1", **variables}
     done = subprocess.run(words, cwd=project, env=environ, capture_output=True, text=True, timeout=120, check=False)
     assert done.returncode == 0, done.stdout + done.stderr
-    return [line.removeprefix("PASSED ") for line in done.stdout.splitlines() if line.startswith("PASSED ")]
+    return done.stdout.splitlines()
+
+
+def passed(project: Path, *options: str, **variables: str) -> list[str]:
+    """The tests that a successful run has passed, in their order."""
+    lines = output_of(project, *options, **variables)
+    return [line.removeprefix("PASSED ") for line in lines if line.startswith("PASSED ")]
 
 
 def test_parts_stand_alone_take_equal_time_and_have_each_test_once(project: Path) -> None:
@@ -95,6 +102,28 @@ def test_a_shuffled_run_has_another_order_and_keeps_that_of_each_group(project: 
     assert first != second
     assert sorted(first) == sorted(second)
     assert len(first) == 8
+
+
+@pytest.mark.parametrize("processes", [(), ("-n2", "--dist=loadfile")])
+def test_a_continued_run_repeats_what_its_tests_build_on(project, processes):
+    commit(project)
+    assert len(passed(project, "--long", "-k", "not test_second")) == 6
+    assert sorted(passed(project, "--long", "--since=HEAD", *processes)) == [
+        "tests/engine/test_story.py::TestInOrder::test_first",
+        "tests/engine/test_story.py::TestInOrder::test_second",
+        "tests/integration/test_shared.py::test_first",
+        "tests/integration/test_shared.py::test_second",
+    ]
+
+
+def test_the_list_has_only_the_tests_that_have_not_passed(project):
+    commit(project)
+    passed(project, "--long", "-k", "not test_second")
+    listed = output_of(project, "--long", "--since=HEAD", "--co", "-q")
+    assert [line for line in listed if "::" in line] == [
+        "tests/engine/test_story.py::TestInOrder::test_second",
+        "tests/integration/test_shared.py::test_second",
+    ]
 
 
 def test_an_update_keeps_the_durations_of_tests_that_did_not_run(project: Path) -> None:

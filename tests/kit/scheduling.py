@@ -10,7 +10,7 @@ import argparse
 import random
 import re
 from collections import defaultdict
-from collections.abc import Iterable, Mapping
+from collections.abc import Container, Iterable, Mapping, Sequence
 from typing import NamedTuple
 
 from xdist.scheduler import LoadFileScheduling
@@ -90,6 +90,17 @@ def share_of(part: Part, seconds: Mapping[str, float]) -> set[str]:
         if lightest + 1 == part.number:
             chosen.add(group)
     return {test for test in seconds if group_of(test) in chosen}
+
+
+def with_earlier_tests(chosen: Container[str], tests: Sequence[str]) -> set[str]:
+    """The chosen tests, and those that they may build on: the earlier ones of their groups."""
+    groups, needed = set(), set()
+    for test in reversed(tests):
+        if test in chosen:
+            groups.add(group_of(test))
+        if group_of(test) in groups:
+            needed.add(test)
+    return needed
 
 
 class ByGroup(LoadFileScheduling):
