@@ -18,7 +18,7 @@ from pathlib import Path
 from typing import Protocol
 
 from tests.kit.lab.common import LabError, Unavailable, install_missing, run, wait_for
-from tests.kit.lab.guest_kernel import GuestKernel, guest_kernel
+from tests.kit.lab.guest_kernel import GuestKernel, fastest_kernel, guest_kernel
 from tests.kit.lab.lab import LabHost
 
 TOOLS = {"modprobe": "kmod", "mount.nfs": "nfs-common"}
@@ -152,10 +152,10 @@ def own_kernel(host: LabHost, *packages: str, before_init: str = "") -> Iterator
     host.exec("cat >/init && chmod 755 /init", stdin=init)
     machine.kill()
     machine.mount()
-    run("cp", "-aT", guest_kernel().modules, machine.merged / "usr/lib/modules")
+    run("cp", "-aT", fastest_kernel().modules, machine.merged / "usr/lib/modules")
     run("mkfs.ext4", "-q", "-d", machine.merged, disk, "4G", timeout=300)
     words = f"mem={Guest.memory} ubd0={disk} root=/dev/ubda rw init=/init"
-    with user_mode_linux(guest_kernel(), machine.home, machine.network, machine.number, words):
+    with user_mode_linux(fastest_kernel(), machine.home, machine.network, machine.number, words):
         wait_for(lambda: not host.ssh("true", check=False).returncode, 300, f"sshd; see {machine.home}/console.log", 1)
         yield
 
