@@ -49,8 +49,11 @@ def test_logins_name_the_deployment_and_its_namespace(mode: str, file: str, line
         (OWN.replace("server-0.a", "server-0.b"), "sentinel myid 1234\n"),
         ("replicaof cache-server-1.a.svc 6379\n", "replicaof cache-server-1.a.svc 6379\n"),
         ("replicaof cache-server-1.b.svc 6379\n", "replicaof 127.0.0.1 0\n"),
+        (OWN + "sentinel current-epoch 0\n", OWN + "sentinel current-epoch 0\n"),
+        (OWN + "sentinel known-repl", OWN + "sentinel known-repl"),
+        (OWN.replace(" cache ", " 0 "), OWN.replace(" cache ", " 0 ")),
     ],
-    ids=["own", "foreign-members", "foreign-primary", "own-replica", "foreign-replica"],
+    ids=["own", "foreign-members", "foreign-primary", "own-replica", "foreign-replica", "no-failover", "cut", "name-0"],
 )
 def test_a_start_forgets_only_the_members_of_other_deployments(tmp_path: Path, before: str, after: str) -> None:
     functions = files("ConfigMap", "sentinel")["pod.sh"].partition("\ncase ${1-} in")[0]
