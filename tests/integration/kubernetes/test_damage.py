@@ -47,7 +47,7 @@ def broken(pods, name):
         own = (data / ".shardwright-pod").read_text()
         (data / ".shardwright-pod").write_text("other/pod\n")
     yield
-    assert "role" not in members(pods)[name]
+    assert "role" not in members(pods).get(name, {})  # the reconciler may just be replacing the pod
     (data / ".shardwright-pod").write_text(own)
     pods.kubectl("delete", "pod", name, "--ignore-not-found")
 
