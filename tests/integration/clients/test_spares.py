@@ -1,5 +1,6 @@
 """A spare serves no client. Which server is the spare depends on the cluster's past, not on the spec."""
 
+import json
 import re
 
 import pytest
@@ -13,6 +14,7 @@ from pathlib import Path
 from shardwright.deploys import cluster
 Path("urls").write_text(" ".join(cluster("cluster.yml").client_urls))
 """
+SOCKETS = "settings: {unixsocket: '/run/cache/{port}.sock'}\n"
 
 
 def ports_in(text):
@@ -34,6 +36,10 @@ def test_clients_get_only_members_when_a_spare_sorts_first(tmp_path):
         assert ports_in(local.shardwright("connect", ".").out) == members
         assert ports_in((tmp_path / "urls").read_text()) == members
         assert ports_in(deploy.out) == members
+
+        local.write(spec.replace(str(local.ports), str([spare, *members])) + SOCKETS)
+        sockets = json.loads(local.shardwright("connect", ".", "--json").out)["sockets"]
+        assert sorted(socket["path"] for socket in sockets) == [f"/run/cache/{port}.sock" for port in members]
 
         assert "may be spares" in command(local, SHARDWRIGHT, "connect", ".", SHARDWRIGHT_PASSWORD="").err
         local.end()

@@ -162,7 +162,7 @@ def _connection(
 
 def _sockets(environment: Environment, login: str) -> list[SocketFields]:
     sockets = []
-    for seat in environment.servers.nodes:
+    for seat in environment.members or environment.servers.nodes:
         path = environment.spec.path_setting("unixsocket", environment.addresses.endpoint(seat).port)
         sockets.append(SocketFields(server=str(seat), path=path, url=f"unix://{login}{quote(path)}"))
     return sockets
