@@ -22,6 +22,7 @@ from tests.kit.hosts.lab_sentinels import Deployment
 from tests.kit.hosts.nfs import nfs
 from tests.kit.lab import Lab, LabHost
 from tests.kit.lab.guest import Guest, NfsServer, own_kernel
+from tests.kit.lab.guest_kernel import fastest_kernel
 from tests.kit.projects.environments import CANARY, ROOT, SHARDWRIGHT, Environment, client, logs_in
 from tests.kit.waiting import wait_for
 
@@ -234,7 +235,7 @@ def test_an_nfs_server_goes_away_and_later_loses_its_export(lab: Lab, nfs: NfsSe
         Environment(tmp_path, ON_NFS.format(host, nfs.address)),
         "keeps-data-on-nfs,keeps-data-on-slow-storage",
     )
-    with own_kernel(host, "nfs-common"):
+    with own_kernel(host, "nfs-common", kernel=fastest_kernel()):
         succeed(site, f"deploy . --data allow={allow}")
         fill_in(host)
         succeed(site, "backup . --to sets")

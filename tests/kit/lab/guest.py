@@ -18,7 +18,7 @@ from pathlib import Path
 from typing import Protocol
 
 from tests.kit.lab.common import LabError, Unavailable, install_missing, run, wait_for
-from tests.kit.lab.guest_kernel import GuestKernel, fastest_kernel, guest_kernel
+from tests.kit.lab.guest_kernel import GuestKernel, guest_kernel
 from tests.kit.lab.lab import LabHost
 
 TOOLS = {"modprobe": "kmod", "mount.nfs": "nfs-common"}
@@ -139,12 +139,15 @@ def user_mode_linux(
 
 
 @contextmanager
-def own_kernel(host: LabHost, *packages: str, before_init: str = "") -> Iterator[None]:
+def own_kernel(
+    host: LabHost, *packages: str, before_init: str = "", kernel: GuestKernel | None = None
+) -> Iterator[None]:
     """Install packages on a lab host, and boot a copy of its disk as a guest. Then only `host.ssh` reaches it.
 
     `before_init` are shell commands that the guest runs before it starts systemd.
     """
     install_guest_tools()
+    kernel = kernel or guest_kernel()
     machine, disk = host.machine, host.machine.home / "disk.img"
     host.exec(f"apt-get update -q && apt-get install -qy --no-install-recommends {' '.join(packages)}", timeout=600)
     host.exec("systemctl disable lab-kernel.service lab-hugepages.path")
@@ -152,10 +155,10 @@ def own_kernel(host: LabHost, *packages: str, before_init: str = "") -> Iterator
     host.exec("cat >/init && chmod 755 /init", stdin=init)
     machine.kill()
     machine.mount()
-    run("cp", "-aT", fastest_kernel().modules, machine.merged / "usr/lib/modules")
+    run("cp", "-aT", kernel.modules, machine.merged / "usr/lib/modules")
     run("mkfs.ext4", "-q", "-d", machine.merged, disk, "4G", timeout=300)
     words = f"mem={Guest.memory} ubd0={disk} root=/dev/ubda rw init=/init"
-    with user_mode_linux(fastest_kernel(), machine.home, machine.network, machine.number, words):
+    with user_mode_linux(kernel, machine.home, machine.network, machine.number, words):
         wait_for(lambda: not host.ssh("true", check=False).returncode, 300, f"sshd; see {machine.home}/console.log", 1)
         yield
 
