@@ -191,16 +191,28 @@ class TestSentinels:
             assert server(pods, emptied).dbsize() == len(KEYS)
         until_whole(watched, 3)
 
-    def test_a_server_that_refuses_its_stop_signal_gets_another(self, watched):
-        """It refuses while it writes its first append-only file. Its pod would stay for 15 minutes."""
-        pods, replica = watched.pods, by_role(watched.pods)[1]
+    def test_a_pod_ends_once_its_server_has_written_its_first_append_only_file(self, watched):
+        """Until then, the server would refuse its stop signal. Its pod would stay for 15 minutes."""
+        pods, replica, old = watched.pods, by_role(watched.pods)[1], watched.pods.uids()
         with server(pods, replica) as client:
             client.config_set("appendonly", "no", "rdb-key-save-delay", 40_000)
             client.config_set("appendonly", "yes")
-            pods.kubectl("delete", "pod", replica, "--wait=false")
             client.config_set("rdb-key-save-delay", 0)
+            pods.kubectl("delete", "pod", replica, "--wait=false")
+            assert client.info("persistence")["aof_rewrite_in_progress"]
+        watched.until(lambda: old - pods.uids(), "the end of the pod")
+        until_whole(watched, 3)
+
+    def test_a_server_that_refuses_its_stop_signal_gets_another(self, watched):
+        """It refuses while its last save fails. The kubelet sends the signal only once."""
+        pods, replica, old = watched.pods, by_role(watched.pods)[1], watched.pods.uids()
+        snapshot = data_of(pods, replica) / "dump.rdb"
+        snapshot.unlink(missing_ok=True)
+        snapshot.mkdir()
+        server(pods, replica).config_set("shutdown-on-sigterm", "save")
+        pods.kubectl("delete", "pod", replica, "--wait=false")
         watched.until(lambda: "can't exit" in pods.kubectl("logs", replica, "--container=server"), "a refusal")
-        old = pods.uids()
+        snapshot.rmdir()
         watched.until(lambda: old - pods.uids(), "the end of the pod")
         until_whole(watched, 3)
 
