@@ -5,7 +5,7 @@ connect() {
     # shellcheck disable=SC2086  # an option and its value
     without_quit | timeout "$patience" "$client" -h "$1" -p "$2" --tls $trust \
         --cert "$certificates/tls.crt" --key "$certificates/tls.key" |
-        sed 's/^PONG$/+&/; s/^OK$/+&/; s/^[A-Z][A-Z]* /-&/'
+        sed 's/^PONG$/+&/; $!s/^OK$/+&/; s/^[A-Z][A-Z]* /-&/' # a last OK means that the answer was cut off
 }
 
 hang_up='' # the client closes the connection
