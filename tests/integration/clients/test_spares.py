@@ -4,6 +4,7 @@ import json
 import re
 
 import pytest
+from tests.kit.loopback.servers import Servers
 from tests.kit.projects.environments import SHARDWRIGHT, client
 from tests.kit.projects.local_cluster import claimed
 from tests.kit.projects.own_script import command, pyinfra
@@ -36,6 +37,12 @@ def test_clients_get_only_members_when_a_spare_sorts_first(tmp_path):
         assert ports_in(local.shardwright("connect", ".").out) == members
         assert ports_in((tmp_path / "urls").read_text()) == members
         assert ports_in(deploy.out) == members
+
+        with Servers(tmp_path / "source", local.ports[4:5], settings={"cluster-enabled": "no"}) as (source,):
+            url = f"redis://localhost:{source.port}"
+            imported = local.shardwright("import", ".", "--from", url, "--cut-over", "--allow", "fences-source")
+        assert imported.code == 0, imported
+        assert set(ports_in(imported.out + imported.err)) == set(members)
 
         local.write(spec.replace(str(local.ports), str([spare, *members])) + SOCKETS)
         sockets = json.loads(local.shardwright("connect", ".", "--json").out)["sockets"]

@@ -5,6 +5,7 @@ The spec says only how many spares there are. A deploy keeps the members that a 
 
 from __future__ import annotations
 
+from collections.abc import Container
 from dataclasses import replace
 
 from shardwright.app.environment import Environment
@@ -48,8 +49,15 @@ def with_observed_members(environment: Environment) -> Environment:
 
 def with_proved_members(environment: Environment, report: Report | None) -> Environment:
     """The environment with the members that a run has just found."""
-    if report is None or not has_spares(environment):
+    if report is None:
         return environment
     names = {row.node for shard in report.shards for row in (shard.primary, *shard.replicas) if row is not None}
+    return with_members(environment, names)
+
+
+def with_members(environment: Environment, names: Container[str]) -> Environment:
+    """The environment with the members of these names. Unchanged without spares."""
+    if not has_spares(environment):
+        return environment
     seats = (*environment.servers.nodes, *environment.servers.spares)
     return replace(environment, members=tuple(seat for seat in seats if seat.name in names))

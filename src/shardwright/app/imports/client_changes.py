@@ -5,26 +5,29 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from shardwright.app.clients.connect import client_urls
+from shardwright.app.clients.members import with_members
 from shardwright.app.environment import Environment
 from shardwright.imports.control.source_shards import SourceShards
+from shardwright.imports.control.target import Target
 from shardwright.model.option_words import ENVIRONMENT
 
 SHOWN_URLS = 3
 
 
-def new_address(environment: Environment) -> str:
+def new_address(environment: Environment, target: Target) -> str:
     """Return where clients connect."""
-    return " ".join(client_urls(environment)[:SHOWN_URLS])
+    members = {seat.name for seat in target.servers}
+    return " ".join(client_urls(with_members(environment, members))[:SHOWN_URLS])
 
 
-def client_changes(environment: Environment, source: SourceShards) -> list[str]:
+def client_changes(environment: Environment, source: SourceShards, target: Target) -> list[str]:
     """Return lines for the user."""
-    return ["clients must change:", *(f"- {line}" for line in _changes(environment, source))]
+    return ["clients must change:", *(f"- {line}" for line in _changes(environment, source, target))]
 
 
-def _changes(environment: Environment, source: SourceShards) -> Iterator[str]:
+def _changes(environment: Environment, source: SourceShards, target: Target) -> Iterator[str]:
     spec, url = environment.spec, source.access.url
-    yield f"connect to {new_address(environment)}; for examples: shardwright connect {ENVIRONMENT}"
+    yield f"connect to {new_address(environment, target)}; for examples: shardwright connect {ENVIRONMENT}"
     if spec.sentinel is not None and spec.sentinel.primary_name != url.primary_name:
         yield f"these are Sentinels: ask them for the primary {spec.sentinel.primary_name}"
     elif spec.mode.sharded and not source.is_cluster:

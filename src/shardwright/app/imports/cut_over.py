@@ -82,7 +82,7 @@ class CutOver:
                 "consumers have read again, consumers that never got an entry, and idle times"
             )
         session.notes.append(f"writes paused for {pause:.2f} s, from the fence until the proof")
-        progress.result = f"clients can switch now to {new_address(session.environment)}"
+        progress.result = f"clients can switch now to {new_address(session.environment, self._target)}"
 
     @contextmanager
     def _lifted_on_error(self) -> Iterator[None]:

@@ -222,7 +222,7 @@ class _LiveImport(Job[ImportStep]):
 
     def finish(self) -> None:
         session = self._session
-        session.notes += client_changes(session.environment, self._source)
+        session.notes += client_changes(session.environment, self._source, self._target)
         replicas = () if self._source.remembers_replicas else self._fenced_replicas
         command = lift_command(session.request, map(self._source.access.endpoint, replicas))
         session.notes.append(f"the source refuses writes with NOREPLICAS. To undo that: {command}")

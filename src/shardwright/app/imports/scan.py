@@ -114,7 +114,7 @@ class _ScanImport(Job[ImportStep]):
                 "the source does not count its commands, so a write after a key's comparison would not be seen"
             )
         notes.append("the source is not fenced: keep its writers stopped, because later writes are not copied")
-        notes += client_changes(self._session.environment, self._servers)
+        notes += client_changes(self._session.environment, self._servers, self._target)
 
     def _prove(self) -> None:
         """A change of the source or of the target explains differences, so its error comes first."""
