@@ -188,6 +188,8 @@ def test_a_helm_release_of_0_4_0_keeps_its_pods_data_names_and_values(
                 release.finish(release.start("upgrade", "cache", release.chart, *reuse))
             else:
                 release.run("upgrade", **values)
+                # Without --reuse-values, the reconciler gets the smaller requests of this chart.
+                before["requests"] = before["requests"].replace("100m", "25m").replace("192Mi", "100Mi")
             back_up("after")
         assert {name: one for name, one in picture().items() if name in before} == before
         status = release.status()
