@@ -230,15 +230,16 @@ def test_a_real_prometheus_sees_the_causes(single, tmp_path):
         with pytest.raises(redis.ResponseError):
             single.client.bgrewriteaof()
 
-        def alerts_after_a_stall():
+        def alerts_after_stalls():
             single.refuses_writes()
-            single.client.execute_command("DEBUG", "SLEEP", 0.6)
-            time.sleep(0.1)  # leaves the exporter time for its commands
+            for _ in range(20):  # RedisBusy needs over half of the time, and wait_for rests between its checks
+                single.client.execute_command("DEBUG", "SLEEP", 0.6)
+                time.sleep(0.1)  # leaves the exporter time for its commands
             return alerts()
 
         wanted = {"RedisRefusesWrites", "RedisMemoryHeld", "RedisRewriteFails", "RedisStalls", "RedisBusy"}
         with deaf_client(single.port, "GET k\r\n" * 90_000):
-            wait_for(lambda: alerts_after_a_stall() >= wanted, limit=400)
+            wait_for(lambda: alerts_after_stalls() >= wanted, limit=400)
         assert "RedisClockStepped" not in alerts()
         (single.server.directory / "old-clock").touch()
         wait_for(lambda: "RedisClockStepped" in alerts(), limit=200)
