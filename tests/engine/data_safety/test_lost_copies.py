@@ -1,8 +1,11 @@
 """What real servers and Sentinels remember of a dead member, after they have replaced it. The probe's note is real, too."""
 
+import re
+import signal
 import subprocess
 import time
 from contextlib import closing
+from functools import partial
 
 import pytest
 from tests.kit.engines.releases import NAMES, releases
@@ -54,20 +57,39 @@ def outlive_start(*clients):
     wait_for(lambda: all(client.info()["uptime_in_seconds"] > 8 for client in clients), "some uptime")
 
 
+def cluster_verdict(made, probes, lost, survivor):
+    endpoints = {pod.name: Endpoint(pod.address, pod.port, pod.port + 1) for pod in made.all}
+    seats = {(pod.address, pod.port): Seat(pod.name, "") for pod in made.all}
+    with closing(RespTransport(Places(endpoints=endpoints), Login(Secret(PASSWORD)))) as transport:
+        answers, disks = look_at_copies(seats.values(), transport, fenced, now=time.time(), sharded=True)
+    recoveries = [recover(shard) for shard in survey_shards(answers, disks, seats)]
+    return judge_loss(lost.name, [survivor.name], recoveries, probes.link_age)
+
+
+@releases("valkey-9.1", long=("redis-7.0",))
+def test_a_member_that_never_met_a_dead_replica_raises_no_doubt(tmp_path, binary):
+    with loopback_pods(tmp_path, binary) as made:
+        made.form()
+        primary, replica, *_, newcomer = made.all
+        verdict = partial(cluster_verdict, made, Probes(tmp_path), replica, primary)
+        replica_id = replica.ask("CLUSTER", "MYID")
+        outlive_start(primary.client)
+        replica.process.send_signal(signal.SIGSTOP)  # servers gossip about a replica while they can connect to it
+        newcomer.ask("CLUSTER", "RESET", "HARD")
+        newcomer.ask("CLUSTER", "MEET", primary.address, primary.port, primary.port + 1)
+        wait_for(lambda: re.search(rf"{replica_id} \S+ slave\S* - ", newcomer.ask("CLUSTER", "NODES")), "gossip")
+        replica.kill()
+        wait_for(lambda: verdict().serves, "that the servers give it up")
+        assert verdict().doubt == ""
+
+
 @releases(long=("valkey-9.1", "redis-7.0", "redis-8.8"))
 def test_an_elected_replica_was_in_step_only_if_it_had_its_link(tmp_path, binary):
     with loopback_pods(tmp_path, binary, settings="cluster-replica-validity-factor 0\n") as made:
         made.form()
         first, heir, second, stale, third, replica = made.all
         probes = Probes(tmp_path)
-
-        def verdict(lost, survivor):
-            endpoints = {pod.name: Endpoint(pod.address, pod.port, pod.port + 1) for pod in made.all}
-            seats = {(pod.address, pod.port): Seat(pod.name, "") for pod in made.all}
-            with closing(RespTransport(Places(endpoints=endpoints), Login(Secret(PASSWORD)))) as transport:
-                answers, disks = look_at_copies(seats.values(), transport, fenced, now=time.time(), sharded=True)
-            recoveries = [recover(shard) for shard in survey_shards(answers, disks, seats)]
-            return judge_loss(lost.name, [survivor.name], recoveries, probes.link_age)
+        verdict = partial(cluster_verdict, made, probes)
 
         def kill(lost, survivor):
             probes.probe(survivor.name, survivor.client)

@@ -158,8 +158,10 @@ class _Cluster:
                 continue
             lines = [nodes.lines[node_id] for nodes in views if node_id in nodes.lines]
             failed = not self.is_up(node_id) and any(line.health is not Health.OK for line in lines)
-            followed, *rivals = {homes.get(line.primary_id, "") if line.primary_id else "" for line in lines}
-            yield member.name, Absence(silence, failed, "" if rivals else followed)
+            # A node that has only heard of a replica by gossip does not know its primary.
+            informed = [line for line in lines if line.primary_id or line.role is Role.PRIMARY]
+            followed = {homes.get(line.primary_id, "") if line.primary_id else "" for line in informed}
+            yield member.name, Absence(silence, failed, followed.pop() if len(followed) == 1 else "")
 
     def shard(self, owner: PeerView) -> ShardSurvey:
         """The shard of this primary."""
