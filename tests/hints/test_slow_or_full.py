@@ -320,8 +320,11 @@ def test_lua_holds_memory_beyond_the_limit(single):
 def test_each_message_is_compared_with_many_patterns(single):
     """As in redis/redis#332."""
     subscriptions = "".join(f"PSUBSCRIBE *:{number}\r\n" for number in range(20_000))
-    with deaf_client(single.port, subscriptions), benchmark(single.port, "-P", "5", "PUBLISH", "news:today", "x"):
-        wait_for(lambda: "with 20,000 patterns" in succeeds(STATUS, single.local), limit=200)
+    with deaf_client(single.port, subscriptions):
+        # Redis 7.0 compares each new pattern with all earlier ones, and hardly answers meanwhile.
+        wait_for(lambda: single.client.pubsub_numpat() == 20_000, limit=200)
+        with benchmark(single.port, "-P", "5", "PUBLISH", "news:today", "x"):
+            wait_for(lambda: "with 20,000 patterns" in succeeds(STATUS, single.local), limit=200)
 
 
 @long
