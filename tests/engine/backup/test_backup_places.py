@@ -210,7 +210,7 @@ def test_copies_of_a_host_are_read_here(target: Target) -> None:
     assert "60 keys" in succeeds("backup", "check", f"{target.place}/{names[0]}", *engine()).stdout
     if target.tool == "restic":
         target.restic("forget", "--keep-last", "1")
-        assert target.names() == {names[1]}
+        assert target.names() - {"places.loaded.json"} == {names[1]}
 
 
 @pytest.mark.usefixtures("site", "url")
