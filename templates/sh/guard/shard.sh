@@ -126,9 +126,9 @@ judge_answer() { # ADDRESS:PORT, after `ask_server`
     fi
 }
 
-judge_replica() { # ADDRESS:PORT, after `ask_server`. An offset below 2 means that it has no place in a history.
+judge_replica() { # ADDRESS:PORT, after `ask_server`. Offset 1 is no place in a history; a full copy may end at 0.
     heard_at=- saved_at=- offset_lead=- contact_lead=- last_sign=$failed_at
-    if [ "$age" -ge 0 ] && [ "$offset" -gt 1 ]; then
+    if [ "$age" -ge 0 ] && [ "$offset" != 1 ] && [ "$offset $filled" != '0 no' ]; then
         heard_at=$(($(date +%s) - age)) contact_lead=$(($(date +%s) - age - written))
     elif [ "$mode $filled" = 'sentinel yes' ]; then
         saved_at=$(ask_saved_at "$1")

@@ -14,7 +14,7 @@ import pytest
 from tests.engine.data_safety.synced_keys import KEYS, write_to_disks
 from tests.kit.engines.releases import release_cases, releases
 from tests.kit.failures.aside import garble, keys_in, put_back, sets_of
-from tests.kit.loopback.crash_cluster import EVERYSEC, SNAPSHOTS, Cluster, cluster
+from tests.kit.loopback.crash_cluster import EVERYSEC, PASSWORD, SNAPSHOTS, Cluster, cluster
 from tests.kit.loopback.servers import bundled_binary
 from tests.kit.privileges import MOUNT, skip_unless_root_may
 from tests.kit.waiting import wait_for
@@ -114,7 +114,9 @@ def test_a_replaced_primary_keeps_its_last_writes_and_follows(tmp_path: Path, bi
 @release_cases("kept", ("valkey-9.1", SNAPSHOTS), ("redis-7.0", EVERYSEC))
 def test_a_running_replica_takes_over_from_a_snapshot_of_a_stopped_primary(tmp_path, binary, kept) -> None:
     """Without a snapshot, the same start keeps the roles, although the replica has heard of it after its last write."""
-    with cluster(tmp_path / "host", binary, kept, ("cluster-node-timeout", "60000")) as made:
+    # After a start from an append-only file, the replica's offset is 0 until a write or a ping.
+    settings = ("cluster-node-timeout", "60000"), ("repl-ping-replica-period", "50")
+    with cluster(tmp_path / "host", binary, kept, *settings) as made:
         write_to_disks(made)
         made.must("stop", 3)
         made.must("stop", 0)
@@ -125,10 +127,14 @@ def test_a_running_replica_takes_over_from_a_snapshot_of_a_stopped_primary(tmp_p
         time.sleep(4)  # the guard allows for 2 s, and times are rounded to whole seconds
         os.kill(made.pid(0), signal.SIGTERM)
         wait_for(lambda: made.control("status", 0).returncode == 3, "it has ended")
+        made.client(3).config_set("masterauth", "wrong")
         assert "newer" not in made.start(0)
+        wait_for(lambda: made.client(0).info()["uptime_in_seconds"] > 2, "the replica has missed the first ping")
+        made.client(3).config_set("masterauth", PASSWORD)
         made.settle()
 
         made.kill(0)
+        assert (made.client(3).info()["slave_repl_offset"] == 0) == kept.aof
         put_back(tmp_path / "snapshot", made.data(0))
         assert "has taken over" in made.start(0)
         wait_for(lambda: made.role(0) == "slave" and made.in_step(0), "it follows")
