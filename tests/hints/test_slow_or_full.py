@@ -19,7 +19,7 @@ import pytest
 import redis
 from tests.kit.backups.commands import PASSWORD, Site, run
 from tests.kit.engines.releases import release_or_skip
-from tests.kit.failures.bad_clients import connection_storm, deaf_client, idle_clients, repeating, run_slow_script
+from tests.kit.failures.bad_clients import connection_storm, deaf_client, idle_clients, run_slow_script
 from tests.kit.hints.advice import advised
 from tests.kit.hints.incidents import on_page
 from tests.kit.hints.typed_lines import prints, succeeds
@@ -32,6 +32,7 @@ from tests.kit.projects.environments import CANARY
 from tests.kit.projects.local_cluster import claimed
 from tests.kit.projects.local_sentinels import Deployment
 from tests.kit.projects.local_standalone import at, write
+from tests.kit.repeating import repeating
 from tests.kit.waiting import wait_for
 
 pytestmark = [pytest.mark.engine, pytest.mark.timeout(900)]
@@ -169,7 +170,7 @@ def test_writes_that_fail_below_the_limit_are_never_ok(single):
         with at(single.port) as client, suppress(redis.OutOfMemoryError):
             client.set("large", "x" * 4 * MIB)
 
-    with repeating(write_large_value, pause=2):
+    with repeating(write_large_value, pause=2, limit=120):
         wait_for(lambda: re.search("error: .* has just refused", prints(STATUS, single.local)), limit=200)
 
 

@@ -5,11 +5,11 @@ from __future__ import annotations
 import resource
 import socket
 import struct
-import threading
 from contextlib import ExitStack, contextmanager
 
 import redis
 from tests.kit.projects.environments import CANARY
+from tests.kit.repeating import repeating
 
 CROWD = ("127.0.0.7", 0)
 """Where many clients come from. On 127.0.0.1, they would take the ports of other tests."""
@@ -35,23 +35,6 @@ def idle_clients(port, number):
         yield
 
 
-@contextmanager
-def repeating(action, pause):
-    ended = threading.Event()
-
-    def repeat():
-        while not ended.wait(pause):
-            action()
-
-    thread = threading.Thread(target=repeat)
-    thread.start()
-    try:
-        yield
-    finally:
-        ended.set()
-        thread.join()
-
-
 def connection_storm(port):
     """Each connection ends with a reset, which frees its port at once."""
 
@@ -60,7 +43,7 @@ def connection_storm(port):
             with socket.create_connection(("127.0.0.1", port), 60, CROWD) as stream:
                 stream.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0))
 
-    return repeating(connect, pause=0.02)
+    return repeating(connect, pause=0.02, limit=120)
 
 
 def run_slow_script(client):
