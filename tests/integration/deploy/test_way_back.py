@@ -220,7 +220,9 @@ class OnHosts(Deployment):
         return self.run("cluster", *ALLOWED, timeout=600)
 
     def hosts_say(self) -> Iterator[str]:
-        places = "$(find /etc /opt /var/lib /var/log /run -maxdepth 4 -name '*shardwright*' -prune) /mnt"
+        # The lock of changes names the last process that held it.
+        ours = "-name '*shardwright*' ! -name shardwright-change.0.lock"
+        places = f"$(find /etc /opt /var/lib /var/log /run -maxdepth 4 {ours} -prune) /mnt"
         script = f"{FILES.format(places=places)}; cat /etc/fstab /etc/passwd; ss -Hltn | awk '{{ print $4 }}'"
         for host in self.hosts:
             yield from (f"{host.name} {line}" for line in host.exec(["sh", "-c", script]).stdout.splitlines())
