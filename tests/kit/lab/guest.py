@@ -13,7 +13,7 @@ import shutil
 import signal
 import subprocess
 from collections.abc import Iterator
-from contextlib import ExitStack, contextmanager
+from contextlib import ExitStack, contextmanager, suppress
 from pathlib import Path
 from typing import Protocol
 
@@ -104,6 +104,16 @@ def install_nfs_server() -> None:
     install_missing({"ganesha.nfsd": "nfs-ganesha-vfs"})
 
 
+def _weigh_as_host(pid: int) -> None:
+    """Give a guest the share of the processor that nine daemons get.
+
+    Linux shares it between process sessions. Each server of another test has its own, but a whole guest has only one.
+    """
+    # The kernel may have no such groups, and a container may lack the right to raise a priority.
+    with suppress(FileNotFoundError, PermissionError):
+        Path(f"/proc/{pid}/autogroup").write_text("-10")
+
+
 @contextmanager
 def user_mode_linux(
     program: GuestKernel, home: Path, network: Network, number: int, words: str
@@ -127,6 +137,7 @@ def user_mode_linux(
             env={**os.environ, "HOME": str(home), "TMPDIR": "/dev/shm"},
         )
     try:
+        _weigh_as_host(kernel.pid)
         yield kernel
     finally:
         # The guest's processes are processes of this machine, in one session. If only the first one were killed, the
