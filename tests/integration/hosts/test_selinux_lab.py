@@ -37,9 +37,10 @@ def as_root(host: LabHost, command: str) -> str:
     return host.ssh(command, user="root", timeout=600).stdout.strip()
 
 
-def domains(host: LabHost) -> list[str]:
-    """The domain of each process of the servers' user."""
-    return [label.split(":")[2] for label in as_root(host, "ps -u shardwright -o label=").split()]
+def domains(host: LabHost) -> set[str]:
+    """The domains of the servers, their guards and their sidecars. A process that is just ending has the label "-"."""
+    labels = as_root(host, "ps -u shardwright -o label=").split()
+    return {label.split(":")[2] for label in labels if label != "-"}
 
 
 def denials(host: LabHost) -> str:
@@ -57,7 +58,7 @@ def test_a_cluster_is_deployed_twice_upgraded_and_removed(host: LabHost, tmp_pat
     assert site.does("deploy .").proved
     site.clients().mset_nonatomic(KEYS)
     assert "redis_exec_t" in as_root(host, "ls -LZ /usr/bin/redis-server")
-    assert domains(host) == ["initrc_t"] * 3
+    assert domains(host) == {"initrc_t"}
     assert site.does("deploy .").changed_nothing
     assert denials(host) == ""
 
@@ -68,7 +69,7 @@ def test_a_cluster_is_deployed_twice_upgraded_and_removed(host: LabHost, tmp_pat
     site.wants("bundled")
     assert site.does("deploy . --data allow=switches-to-valkey,restarts-without-replica").proved
     assert (site.engines(), site.clients().mget_nonatomic([*KEYS])) == ({"valkey"}, [*KEYS.values()])
-    assert (domains(host), wrong_labels(host, "/opt/shardwright")) == (["initrc_t"] * 3, "")
+    assert (domains(host), wrong_labels(host, "/opt/shardwright")) == ({"initrc_t"}, "")
     site.does(REMOVE)
     assert site.leftovers() == []
 
@@ -76,7 +77,7 @@ def test_a_cluster_is_deployed_twice_upgraded_and_removed(host: LabHost, tmp_pat
 def test_ansible_deploys_sentinels_and_proxies_to_other_paths(host: LabHost, tmp_path: Path) -> None:
     site = OneHost(tmp_path, host, "redis", SENTINELS + "paths: {prefix: /srv/shardwright}")
     assert (played := site.play(timeout=1800)).code == 0, played
-    assert (domains(host), wrong_labels(host, "/srv/shardwright")) == (["initrc_t"] * 9, "")
+    assert (domains(host), wrong_labels(host, "/srv/shardwright")) == ({"initrc_t"}, "")
     assert redis.Redis(host.address, 16379, password=CANARY, socket_timeout=60).set("key", "value")
     assert client(host.address, 26379).sentinel_masters()
     assert denials(host) == ""
