@@ -136,22 +136,31 @@ def test_a_primary_that_died_and_came_back_as_a_replica_is_no_drift(tmp_path: Pa
         assert_proved(made)
 
 
+def restart_at(made: Lab, network: str) -> dict:
+    """Give each server an address in `network`. It keeps 127.0.0.1 for the clients of the test."""
+    for server in made.servers:
+        server.stop()
+    moved = {s.seat: replace(s.endpoint, host=f"{network}.{n + 2}") for n, s in enumerate(made.servers)}
+    for server, endpoint in zip(made.servers, moved.values(), strict=True):
+        server.settings = {
+            **server.settings,
+            "bind": f"{endpoint.host} 127.0.0.1",
+            "cluster-announce-ip": endpoint.host,
+        }
+        server.start()
+    made.move(moved)
+    return moved
+
+
 def test_all_nodes_with_other_addresses_find_each_other_again(tmp_path: Path) -> None:
-    """Every server is stopped and comes back at another address: nobody knows a right one any more."""
-    with lab(tmp_path) as made:
+    """Nobody knows a right address any more. Gossip would correct one only after the node timeout, which is long."""
+    timeout = {"cluster-node-timeout": "120000"}
+    with lab(tmp_path, settings=timeout) as made:
+        made.topology = replace(made.topology, live=tuple((dict(made.topology.live) | timeout).items()))
+        restart_at(made, "127.0.0")
         made.converge()
         before = ids(made)
-        for server in made.servers:
-            server.stop()
-        moved = {s.seat: replace(s.endpoint, host=f"127.0.0.{n + 2}") for n, s in enumerate(made.servers)}
-        for server, endpoint in zip(made.servers, moved.values(), strict=True):
-            server.settings = {
-                **server.settings,
-                "bind": f"{endpoint.host} 127.0.0.1",
-                "cluster-announce-ip": endpoint.host,
-            }
-            server.start()
-        made.move(moved)
+        moved = restart_at(made, "127.0.1")
         report = made.deploy()
         assert report.healthy, report.findings
         assert ids(made) == before

@@ -6,7 +6,7 @@ other changes nothing, but it is a message: the receiver learns the sender's slo
 that the sender knows. Repairs name only nodes whose ID and membership were clear before the first MEET.
 
 Repairs are not in the plan that users see, because they depend on what a wait observes. Without the MEETs, the result
-is the same, but later.
+is the same, but it can take many node timeouts.
 """
 
 from __future__ import annotations
@@ -43,11 +43,12 @@ Views = Mapping[Seat, Sequence[PeerView]]
 
 @dataclass(frozen=True, slots=True)
 class ExpectedNode:
-    """What a node should look like to others: its seat, its primary, and a mask of its slots."""
+    """What a node should look like to others: its seat, its primary, a mask of its slots, and its IP and bus port."""
 
     seat: Seat
     primary_id: NodeId | None
     slots: int
+    bus: tuple[str, int]
 
 
 Truth = Mapping[NodeId, ExpectedNode]
@@ -107,7 +108,10 @@ def plan_reattach(waiting: Phase, before: ClusterState, state: ClusterState) -> 
 
 def expected_after(phase: Phase, before: ClusterState) -> Truth:
     """What the nodes of `before` should look like after `phase`."""
-    parts = {e: ExpectedNode(e, node.primary_id, node.slots.mask) for e, node in before.nodes.items()}
+    parts = {}
+    for seat, node in before.nodes.items():
+        bus = (node.view.address, node.view.myself.bus_port)
+        parts[seat] = ExpectedNode(seat, node.primary_id, node.slots.mask, bus)
     for step in phase.steps:
         if isinstance(step, Replicate):
             parts[step.node] = replace(parts[step.node], primary_id=step.primary_id)
@@ -128,7 +132,7 @@ def outdated_views(truth: Truth, views: Views) -> list[Pair]:
     """
     pairs: list[Pair] = []
     for node, peers in views.items():
-        seen = {peer.id: (peer.primary_id, peer.slots.mask) for peer in peers}
+        seen = {peer.id: (peer.primary_id, peer.slots.mask) for peer in peers if not _has_moved(peer, truth, views)}
         pairs += [
             (part.seat, node)
             for node_id, part in truth.items()
@@ -147,6 +151,18 @@ def is_forming(before: ClusterState) -> bool:
     setting, wanted = _ELECTIONS_OFF
     views = [node.view for node in before.nodes.values()]
     return all(not view.keys and view.settings.get(setting) == wanted for view in views)
+
+
+def _has_moved(peer: PeerView, truth: Truth, views: Views) -> bool:
+    """Whether the peer is sought at its old address.
+
+    Gossip corrects only the address of a peer that seems to fail, and it keeps saying that this one is alive.
+    """
+    expected = truth[peer.id]
+    # A stranger may have the peer's address by now. It has no view here, and must not be introduced.
+    if expected.seat not in views:
+        return False
+    return not peer.linked and (peer.address, peer.bus_port) != expected.bus
 
 
 def _failed_over(step: Failover, parts: Mapping[Seat, ExpectedNode], before: ClusterState) -> dict[Seat, ExpectedNode]:

@@ -1,0 +1,38 @@
+"""Which nodes are introduced again because they seek each other at old addresses."""
+
+import pytest
+from tests.kit.simulation.strategies import topology
+
+from shardwright.modes.cluster.parsing import parse_nodes
+from shardwright.modes.cluster.plan.gossip_repair import ExpectedNode, outdated_views
+
+ONE, OTHER = topology(3, 0).nodes[:2]
+ONE_ID, OTHER_ID = "a" * 40, "b" * 40
+TRUTH = {
+    ONE_ID: ExpectedNode(ONE, None, 0, ("127.0.0.1", 17000)),
+    OTHER_ID: ExpectedNode(OTHER, None, 0, ("127.0.0.2", 17000)),
+}
+
+
+def view_of(node_id, address, link):
+    myself = f"{'c' * 40} :7000@17000 myself,master - 0 0 1 connected"
+    return parse_nodes(f"{myself}\n{node_id} {address} master - 0 0 2 {link}\n")[1]
+
+
+@pytest.mark.parametrize(
+    ("address", "link", "pairs"),
+    [
+        ("127.0.0.9:7000@17000", "disconnected", [(OTHER, ONE)]),
+        ("127.0.0.2:7000@18000", "disconnected", [(OTHER, ONE)]),
+        (":0@0", "disconnected", [(OTHER, ONE)]),
+        ("127.0.0.2:7000@17000", "disconnected", []),
+        ("127.0.0.9:7000@17000", "connected", []),
+    ],
+)
+def test_only_a_broken_link_to_another_address_is_repaired(address, link, pairs):
+    views = {ONE: view_of(OTHER_ID, address, link), OTHER: view_of(ONE_ID, "127.0.0.1:7000@17000", "connected")}
+    assert outdated_views(TRUTH, views) == pairs
+
+
+def test_a_node_that_has_not_answered_with_its_id_is_not_introduced():
+    assert outdated_views(TRUTH, {ONE: view_of(OTHER_ID, ":0@0", "disconnected")}) == []
