@@ -18,7 +18,10 @@ KEY, SECRET = "test-key", "test-secret"
 
 @contextmanager
 def s3_server(directory: Path) -> Iterator[str]:
-    """Serve each folder of `directory / "buckets"` as a bucket. Provides the URL; for rclone, it is `vault:`."""
+    """Serve buckets that are kept in `directory`. Provides the URL; for rclone, it is `vault:`.
+
+    Change them only through the server, which caches its listings. With `--dir-cache-time=0`, it would spin.
+    """
     program("rclone", "version")
     if b"auth-key" not in _help():
         pytest.skip("this rclone is too old to serve S3")
@@ -39,7 +42,7 @@ def s3_server(directory: Path) -> Iterator[str]:
         for name, value in variables.items():
             patch.setenv(name, value)
         words = ("rclone", "serve", "s3", "--quiet", f"--addr=127.0.0.1:{ports[0]}", f"--auth-key={KEY},{SECRET}")
-        with subprocess.Popen([*words, "--dir-cache-time=0", directory / "buckets"]) as server:
+        with subprocess.Popen([*words, directory / "buckets"]) as server:
             try:
                 wait_for(lambda: _listens(ports[0]), "the S3 server listens")
                 yield url
