@@ -201,6 +201,17 @@ def test_an_installation_that_another_overtakes_leaves_its_files_in_place(
     assert site.target.stat().st_ino == int(seen.read_text())
 
 
+def test_an_installation_that_cannot_be_moved_into_place_says_why(site, tmp_path):
+    tools = tmp_path / "tools"
+    tools.mkdir()
+    (tools / "mv").write_text("#!/bin/sh\necho 'mv: Input/output error' >&2\nexit 1\n")
+    (tools / "mv").chmod(0o755)
+    site.environment = {**PLAIN, "PATH": f"{tools}:{PLAIN['PATH']}"}
+    done = site.install()
+    assert done.stderr == "[bundle-in-the-way] mv: Input/output error; hint: run again\n"
+    assert (done.returncode, site.target.exists(), site.leftovers()) == (1, False, [])
+
+
 def test_one_flipped_bit_on_the_way_is_refused_and_nothing_is_touched(site: Site) -> None:
     data = bytearray(site.archive.read_bytes())
     data[len(data) // 2] ^= 1

@@ -99,8 +99,8 @@ if ! whole "$target"; then
   unpack
   # Another run may have installed it meanwhile, and started servers from it.
   [ ! -e "$target" ] || whole "$target" || rename "$target" "$target.damaged.$$" || [ ! -e "$target" ] || exit 1
-  [ -e "$target" ] || rename "$part" "$target" || whole "$target" ||
-    refuse bundle-in-the-way "$target appeared meanwhile" "run again"
+  [ -e "$target" ] || said=$(rename "$part" "$target" 2>&1) || whole "$target" ||
+    refuse bundle-in-the-way "${said:-$target appeared meanwhile}" "run again"
   flush "$(dirname "$target")"
   rm -rf "$target.damaged.$$"
 fi
