@@ -348,7 +348,7 @@ def test_a_refused_argument_stops_the_users_operations_too(bare, argument, reaso
         ("del OperationMeta._maybe_is_change", "detects changes"),
         ("sys.argv.append('--preview')", "reads its command line"),
         ("del sys.modules['pyinfra_cli.cli']", "ends"),
-        ("ctx_state.get().initialised = True", "starts its state"),
+        ("from pyinfra.api import Inventory; ctx_state.get().init(Inventory(([], {})), None)", "starts its state"),
     ],
 )
 def test_under_a_pyinfra_that_we_do_not_understand_nothing_changes(bare, change, hook):
