@@ -29,6 +29,7 @@ from shardwright.modes.security.control.password_rotation import Rotation
 
 pytestmark = pytest.mark.engine
 
+VALKEY, REDIS = ("valkey", "9.1"), ("redis", "7.0")
 PASSWORD = "of the cluster"
 DECLARED = {
     "appendonly": "no",
@@ -47,7 +48,7 @@ LIMIT = 60.0
 class Mutation:
     """What is done, how it is undone, and the finding that must follow. Without `undo`, settings are put back.
 
-    `forgets`: Redis 7.0 refuses a forgotten node for a minute, which is not waited for here."""
+    `forgets`: Redis 7.0 refuses a forgotten node for a minute, so there the case is `long`."""
 
     name: str
     code: str
@@ -183,7 +184,7 @@ MUTATIONS = [
 ]
 
 
-@pytest.fixture(scope="module", params=[("valkey", "9.1"), ("redis", "7.0")], ids="-".join)
+@pytest.fixture(scope="module", params=[VALKEY, REDIS], ids="-".join)
 def whole(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Broken]:
     binary = release_or_skip(*request.param)
     settings = {"cluster-allow-replica-migration": "no", "save": "3600 1"}
@@ -253,10 +254,7 @@ class Broken:
             time.sleep(0.1)
 
 
-@pytest.mark.parametrize("mutation", MUTATIONS, ids=lambda m: m.name)
-def test_no_mutation_is_green(whole: Broken, mutation: Mutation) -> None:
-    if mutation.forgets and whole.made.topology.product == "redis":
-        pytest.skip("it would take a minute to undo")
+def assert_noticed(whole: Broken, mutation: Mutation) -> None:
     whole.await_clean()
     whole.tell(mutation.do)
     try:
@@ -269,6 +267,17 @@ def test_no_mutation_is_green(whole: Broken, mutation: Mutation) -> None:
             assert whole.drifted()
     finally:
         whole.undo(mutation)
+
+
+@pytest.mark.parametrize("mutation", [m for m in MUTATIONS if not m.forgets], ids=lambda m: m.name)
+def test_no_mutation_is_green(whole: Broken, mutation: Mutation) -> None:
+    assert_noticed(whole, mutation)
+
+
+@pytest.mark.parametrize("mutation", [m for m in MUTATIONS if m.forgets], ids=lambda m: m.name)
+@pytest.mark.parametrize("whole", [VALKEY, pytest.param(REDIS, marks=pytest.mark.long)], ids="-".join, indirect=True)
+def test_no_change_of_members_is_green(whole: Broken, mutation: Mutation) -> None:
+    assert_noticed(whole, mutation)
 
 
 def test_the_cluster_is_clean_in_the_end(whole: Broken) -> None:
