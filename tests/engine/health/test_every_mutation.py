@@ -29,7 +29,6 @@ from shardwright.modes.security.control.password_rotation import Rotation
 
 pytestmark = pytest.mark.engine
 
-VALKEY, REDIS = ("valkey", "9.1"), ("redis", "7.0")
 PASSWORD = "of the cluster"
 DECLARED = {
     "appendonly": "no",
@@ -46,15 +45,12 @@ LIMIT = 60.0
 
 @dataclass(frozen=True)
 class Mutation:
-    """What is done, how it is undone, and the finding that must follow. Without `undo`, settings are put back.
-
-    `forgets`: Redis 7.0 refuses a forgotten node for a minute, so there the case is `long`."""
+    """What is done, how it is undone, and the finding that must follow. Without `undo`, settings are put back."""
 
     name: str
     code: str
     do: Sequence[str]
     undo: Sequence[str] = ()
-    forgets: bool = False
 
 
 def setting(code: str, name: str, value: str, at: str = "p0") -> Mutation:
@@ -113,15 +109,18 @@ MUTATIONS = [
         "stranger in the cluster",
         "unknown-member",
         ["s CLUSTER MEET 127.0.0.1 {port}"],
-        ["s CLUSTER RESET HARD", *(f"{p} CLUSTER FORGET {{s}}" for p in PLACES if p not in ("s", "all"))],
-        forgets=True,
+        [
+            # This fails until all know the stranger. On Redis 7.0, one that heard of it after its FORGET would keep it.
+            "all CLUSTER COUNT-FAILURE-REPORTS {s}",
+            "s CLUSTER RESET HARD",
+            *(f"{p} CLUSTER FORGET {{s}}" for p in PLACES if p not in ("s", "all")),
+        ],
     ),
     Mutation(
         "member that one node forgot",
         "node-unknown",
         ["p1 CLUSTER FORGET {r0}"],
         ["r0 CLUSTER MEET 127.0.0.1 {port}"],
-        forgets=True,
     ),
     setting("address-differs", "cluster-announce-ip", "127.0.0.9"),
     setting("address-differs", "cluster-announce-port", "1024"),
@@ -184,7 +183,7 @@ MUTATIONS = [
 ]
 
 
-@pytest.fixture(scope="module", params=[VALKEY, REDIS], ids="-".join)
+@pytest.fixture(scope="module", params=[("valkey", "9.1"), ("redis", "7.0")], ids="-".join)
 def whole(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Broken]:
     binary = release_or_skip(*request.param)
     settings = {"cluster-allow-replica-migration": "no", "save": "3600 1"}
@@ -254,7 +253,8 @@ class Broken:
             time.sleep(0.1)
 
 
-def assert_noticed(whole: Broken, mutation: Mutation) -> None:
+@pytest.mark.parametrize("mutation", MUTATIONS, ids=lambda m: m.name)
+def test_no_mutation_is_green(whole: Broken, mutation: Mutation) -> None:
     whole.await_clean()
     whole.tell(mutation.do)
     try:
@@ -267,17 +267,6 @@ def assert_noticed(whole: Broken, mutation: Mutation) -> None:
             assert whole.drifted()
     finally:
         whole.undo(mutation)
-
-
-@pytest.mark.parametrize("mutation", [m for m in MUTATIONS if not m.forgets], ids=lambda m: m.name)
-def test_no_mutation_is_green(whole: Broken, mutation: Mutation) -> None:
-    assert_noticed(whole, mutation)
-
-
-@pytest.mark.parametrize("mutation", [m for m in MUTATIONS if m.forgets], ids=lambda m: m.name)
-@pytest.mark.parametrize("whole", [VALKEY, pytest.param(REDIS, marks=pytest.mark.long)], ids="-".join, indirect=True)
-def test_no_change_of_members_is_green(whole: Broken, mutation: Mutation) -> None:
-    assert_noticed(whole, mutation)
 
 
 def test_the_cluster_is_clean_in_the_end(whole: Broken) -> None:
