@@ -110,6 +110,8 @@ def answer_of(peer: Peer, state: State) -> str:
         "running": {"age": NOW - WRITTEN - peer.lead},
         "thawed": {"age": 0},  # it was frozen, and has only just noticed that its link is down
         "restarted": {"saved": WRITTEN + peer.lead, **({} if state.has_offsets else no_history)},
+        "synced": {"age": NOW - WRITTEN - peer.lead, "offset": 0},
+        "keyless": {"age": NOW - WRITTEN - peer.lead, "offset": 0, "filled": "no"},
         "empty": {"filled": "no", **no_history},
         "loading": {"loading": 1},
         "stopped": {"heard": "refused", "role": "", "follows": ""},
