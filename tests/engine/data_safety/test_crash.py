@@ -297,6 +297,26 @@ def test_the_flag_nofailover_is_no_failure(tmp_path: Path) -> None:
         assert made.lost() == 0
 
 
+@releases(long=("redis-7.0",))
+def test_a_stop_hands_over_to_a_replica_at_offset_0(tmp_path, binary):
+    """After a start from an append-only file, Redis 7.0 counts from 0 until a write or a ping."""
+    settings = ("cluster-node-timeout", "120000"), ("repl-ping-replica-period", "100"), ("repl-timeout", "120")
+    with cluster(tmp_path / "host", binary, EVERYSEC, *settings) as made:
+        made.write(0, 500)
+        made.must("stop", 3)
+        made.must("stop", 0)
+        made.start(0)
+        wait_for(lambda: made.client(0).info()["uptime_in_seconds"] > 2, "the replica has missed the first ping")
+        made.start(3)
+        made.settle()
+        assert made.client(3).info()["slave_repl_offset"] == 0
+
+        assert "takes over before this server stops" in made.must("stop", 0)
+        assert made.role(3) == "master"
+        made.start(0)
+        assert made.lost() == 0
+
+
 def test_a_stop_hands_nothing_over_to_a_replica_that_lacks_keys(tmp_path):
     with cluster(tmp_path / "host", bundled_binary(), SNAPSHOTS) as made:
         made.write(0, 500)
