@@ -2,6 +2,7 @@
 
 import json
 import os
+from contextlib import contextmanager
 
 import pytest
 from tests.kit.pods.deployment import import_engine, lost_writes, pods_of
@@ -83,14 +84,39 @@ def test_sentinels_keep_their_primary(pods):
         assert (ha.primary(), ha.watch("cache-server-0")["config-epoch"]) == ("cache-server-1", epoch)
 
 
+@contextmanager
+def avoided(pods, pod):
+    """Let the scheduler prefer all other nodes to that of this pod."""
+    node = pods.kubectl("get", "pod", pod, "--output=jsonpath={.spec.nodeName}")
+    pods.kubectl("taint", "node", node, "avoided:PreferNoSchedule")
+    try:
+        yield
+    finally:
+        pods.kubectl("taint", "node", node, "avoided-")
+
+
 def test_replicas_get_the_last_writes_of_a_primary_whose_claim_is_terminating(pods):
+    """Its new volume must not take the node of a replica's volume."""
     pods.write(MODE, ("engine:", 'settings: {min-replicas-to-write: "0"}\nengine:'))
     with SentinelPods(pods).resolving() as ha:
         ha.deploy()
         pods.kubectl("delete", "pvc", f"data-{ha.primary()}", "--wait=false")
-        with no_write_lost(ha.client):
+        with avoided(pods, ha.primary()), no_write_lost(ha.client):
             does(pods, "stop", "--allow=stops-servers")
             does(pods, "start")
+        assert "-disk-" not in pods.kubectl("get", "statefulsets,pods", "--output=name")
+
+
+def test_a_replica_without_a_volume_leaves_the_next_one_its_node(pods):
+    """The primary starts first. Of the others, Kubernetes creates the lowest ordinal first."""
+    pods.write(MODE)
+    with SentinelPods(pods).resolving() as ha:
+        ha.deploy("--primary", "cache-server-2")
+        with avoided(pods, "cache-server-0"), no_write_lost(ha.client):
+            does(pods, "stop", "--allow=stops-servers")
+            pods.kubectl("delete", "pvc", "data-cache-server-0")
+            does(pods, "start")
+        assert ha.primary() == "cache-server-2"
 
 
 def test_an_interrupted_stop_starts_the_pods_again_and_status_names_a_killed_one(pods):

@@ -6,6 +6,7 @@ from dataclasses import replace
 import pytest
 from tests.unit.kubernetes.deployments import POD, environment
 
+from shardwright.app.kubernetes.reserved_nodes import repelled_pods
 from shardwright.platforms.kubernetes.control.storage.volumes import changed_claims, larger_claims
 from shardwright.platforms.kubernetes.disk_pod import disk_set
 from shardwright.platforms.kubernetes.manifests import manifests, wanted_members
@@ -63,6 +64,35 @@ def test_the_pod_that_mounts_a_volume_is_no_member_and_has_no_secrets():
     assert [[*volume][1] for volume in pod["volumes"]] == ["persistentVolumeClaim", "emptyDir"]
     assert ([*pod["affinity"]], pod["securityContext"]) == (["nodeAffinity"], server["securityContext"])
     assert pod["containers"][0]["securityContext"] == server["containers"][0]["securityContext"]
+
+
+def test_a_disk_pod_repels_the_named_pods_as_its_server_would():
+    known = environment()
+    made = manifests(known.spec, next(iter(known.mode.processes.values())), wanted_members(known.spec))
+    server = read_yaml(made[-1].text, spec=False).data["spec"]["template"]
+    disk = disk_set("d", "cache", server, "data-a-0", node="", resources=None, repelled={"a-1"})["spec"]["template"]
+    required = "requiredDuringSchedulingIgnoredDuringExecution"
+    (rule,) = disk["spec"]["affinity"]["podAntiAffinity"][required]
+    (servers_rule,) = server["spec"]["affinity"]["podAntiAffinity"][required]
+    assert rule["topologyKey"] == servers_rule["topologyKey"]
+    names = {"key": "statefulset.kubernetes.io/pod-name", "operator": "In", "values": ["a-1"]}
+    assert rule["labelSelector"] == {"matchExpressions": [names]}
+
+
+@pytest.mark.parametrize(
+    ("starting", "with_volumes", "scheduled", "repelled"),
+    [
+        ("a-0 a-1 a-2", "a-0 a-1 a-2 b-0", "", {}),
+        ("a-0 a-1 a-2", "b-0", "", {}),
+        ("a-0 a-1 a-2", "a-1 a-2 b-0", "", {"a-1": {"a-0"}, "a-2": {"a-0"}}),
+        ("a-0", "a-2", "", {"a-2": {"a-0"}}),
+        ("a-0", "a-0 a-2", "", {}),
+        ("a-1 a-2", "a-0 a-2", "a-0", {"a-2": {"a-1"}}),
+    ],
+)
+def test_only_a_pod_without_a_volume_is_kept_from_the_nodes_of_its_shard(starting, with_volumes, scheduled, repelled):
+    members = ["a-0", "a-1", "a-2", "b-0"]
+    assert repelled_pods(members, starting.split(), with_volumes.split(), scheduled.split()) == repelled
 
 
 @pytest.mark.parametrize(("ready", "shard", "hazards"), [(True, "shard-1", 0), (False, "shard-1", 1), (True, "x", 1)])

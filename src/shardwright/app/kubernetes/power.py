@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Collection, Iterator, Sequence
 from dataclasses import dataclass, field
 
+from shardwright.app.kubernetes.reserved_nodes import reserved_nodes
 from shardwright.app.session import Session
 from shardwright.errors import ApplyError, ObservationError, PlanError
 from shardwright.model.option_words import ENVIRONMENT
@@ -124,10 +125,13 @@ class PodPower:
         """See `Power.start`."""
         names = {seat.name for seat in seats}
         self._done.update(names)
-        for found in self._sets_to_start():
-            ordinals = {*found.ordinals, *(n for n in range(self._members(found)) if found.pod(n) in self._done)}
-            if any(found.pod(n) in names for n in ordinals.difference(found.ordinals)):
-                self._scale(found, ordinals, found.primary)
+        sets = self._sets_to_start()
+        members = [found.pod(n) for found in sets for n in range(self._members(found))]
+        with reserved_nodes(self.platform, members, names):
+            for found in sets:
+                ordinals = {*found.ordinals, *(n for n in range(self._members(found)) if found.pod(n) in self._done)}
+                if any(found.pod(n) in names for n in ordinals.difference(found.ordinals)):
+                    self._scale(found, ordinals, found.primary)
         self._await_start(names)
 
     def is_held(self) -> bool:

@@ -6,7 +6,7 @@ The pod only waits. So one that a killed run has left never changes a file.
 from __future__ import annotations
 
 import shlex
-from collections.abc import Mapping
+from collections.abc import Collection, Mapping
 from enum import StrEnum
 from typing import Any
 
@@ -26,6 +26,8 @@ _SERVER_CONFIG = "/etc/shardwright/server.conf"
 _WAIT = "trap exit TERM; while :; do sleep 3600 & wait; done"
 _CONTAINER_FIELDS = ("name", "image", "imagePullPolicy", "resources", "securityContext")
 _NOT_FOR_DISK = ("initContainers", "topologySpreadConstraints", "readinessGates")
+_REQUIRED = "requiredDuringSchedulingIgnoredDuringExecution"
+_POD_NAME = "statefulset.kubernetes.io/pod-name"
 
 
 class MarkVerb(StrEnum):
@@ -57,7 +59,14 @@ def _data_settings(spec: ClusterSpec) -> str:
 
 
 def disk_set(
-    name: str, cluster: str, template: Mapping[str, Any], claim: str, *, node: str, resources: Mapping[str, Any] | None
+    name: str,
+    cluster: str,
+    template: Mapping[str, Any],
+    claim: str,
+    *,
+    node: str,
+    resources: Mapping[str, Any] | None,
+    repelled: Collection[str] = (),
 ) -> dict[str, Any]:
     """A StatefulSet with one pod that mounts a claim. A deploy has no right to create pods directly.
 
@@ -68,6 +77,7 @@ def disk_set(
         claim: the name of the claim.
         node: the node that has mounted the volume; empty for any.
         resources: the resources of its container; None for those of a server.
+        repelled: the pods of its shard that must stay as far from it as from the server.
     """
     members, own = (INSTANCE, MANAGED_BY, SHARD), {DISK: cluster, f"{DISK}-set": name}
     labels = {key: value for key, value in template["metadata"]["labels"].items() if key not in members} | own
@@ -75,10 +85,14 @@ def disk_set(
     affinity = {key: value for key, value in pod.get("affinity", {}).items() if key == "nodeAffinity"}
     if node:
         term = {"matchFields": [{"key": "metadata.name", "operator": "In", "values": [node]}]}
-        affinity = {"nodeAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": {"nodeSelectorTerms": [term]}}}
+        affinity = {"nodeAffinity": {_REQUIRED: {"nodeSelectorTerms": [term]}}}
         # The server's pod may have been there before a cordon.
         cordon = {"key": "node.kubernetes.io/unschedulable", "operator": "Exists", "effect": "NoSchedule"}
         pod["tolerations"] = [*pod.get("tolerations", ()), cordon]
+    if repelled:
+        names = {"key": _POD_NAME, "operator": "In", "values": sorted(repelled)}
+        rule = {"topologyKey": shard_topology_key(template), "labelSelector": {"matchExpressions": [names]}}
+        affinity["podAntiAffinity"] = {_REQUIRED: [rule]}
     pod |= {
         "affinity": affinity,
         "containers": [_container(server_container(template), resources)],
@@ -95,6 +109,14 @@ def disk_set(
             "template": {"metadata": template["metadata"] | {"labels": labels}, "spec": pod},
         },
     }
+
+
+def shard_topology_key(template: Mapping[str, Any]) -> str:
+    """The node label by which this template keeps the members of a shard apart; empty if they may share a node."""
+    for term in template["spec"].get("affinity", {}).get("podAntiAffinity", {}).get(_REQUIRED, ()):
+        if SHARD in term.get("labelSelector", {}).get("matchLabels", {}):
+            return str(term["topologyKey"])
+    return ""
 
 
 def _container(server: Mapping[str, Any], resources: Mapping[str, Any] | None) -> dict[str, Any]:

@@ -66,6 +66,7 @@ class DiskPods:
     late: set[str] = field(default_factory=set)
     _refused: set[str] = field(default_factory=set, init=False)
     """The servers whose last pod the namespace has refused to create."""
+    _repelled: Mapping[str, Collection[str]] = field(default_factory=dict, init=False)
 
     def mount(self, nodes: Mapping[str, str]) -> None:
         """Start a pod for each of these servers, on the node of its own pod if it has one. Waits for all of them.
@@ -77,6 +78,11 @@ class DiskPods:
         """
         self._try(nodes, small=[name for name, node in nodes.items() if node])
         self._try({name: node for name, node in nodes.items() if node and name in self._refused}, small=())
+
+    def reserve(self, repelled: Mapping[str, Collection[str]]) -> None:
+        """Like `mount`, for servers without a pod. The pods that `repelled` lists for a server then avoid its volume."""
+        self._repelled = repelled
+        self._try(dict.fromkeys(repelled, ""), small=repelled)
 
     def end(self) -> None:
         """See `end_disk_pods`."""
@@ -93,6 +99,7 @@ class DiskPods:
                 f"data-{name}",
                 node=node,
                 resources=resources.get(name),
+                repelled=self._repelled.get(name, ()),
             )
             for name, node in nodes.items()
         }
