@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import re
+import signal
 import sys
 from collections.abc import Iterator
 from pathlib import Path
@@ -89,6 +90,7 @@ class TestOneCluster:
         assert said["answers"] == ["+OK"] * 4  # of 4 keys in all three shards
         assert said["arguments"] == ["-s", f"here:{site.made.ports[0]}", "a", "b", "c", "d"]
         assert PASSWORD not in json.dumps([said["arguments"], said["environment"]])
+        assert signal.getsignal(signal.SIGINT) is signal.default_int_handler
 
     def test_without_a_client_program_answers_are_printed_by_ourselves(
         self, site: Site, monkeypatch: pytest.MonkeyPatch

@@ -59,7 +59,8 @@ def run_cli(
         if not words:  # like those programs, it opens no prompt on a server that does not answer
             _run_prompt(session, seat, [["PING"]], lambda _: None)
         return _run_prompt(session, seat, [words] if words else _lines(seat, ask), say)
-    signal.signal(signal.SIGINT, lambda *_: None)  # Ctrl-C is for the program, which does not inherit this handler
+    # Ctrl-C is for the program, which does not inherit this handler.
+    usual_handler = signal.signal(signal.SIGINT, lambda *_: None)
     try:
         with LoggedInSocket(seat, session.open_stream, session.environment.spec.security.login, _seats(session)) as at:
             command = [program, "-s", at.path.name, *words]
@@ -69,6 +70,8 @@ def run_cli(
         raise ObservationError(
             "server-unreachable", text, hint=f"shardwright status {ENVIRONMENT}  shows which servers run"
         ) from error
+    finally:
+        signal.signal(signal.SIGINT, usual_handler)
 
 
 def _without_secrets(session: Session) -> dict[str, str]:
