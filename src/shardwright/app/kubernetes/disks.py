@@ -33,6 +33,7 @@ from shardwright.platforms.kubernetes.control.storage.unreached_data import pods
 from shardwright.platforms.kubernetes.control.storage.volumes import read_claims
 from shardwright.platforms.kubernetes.disk_pod import MarkVerb, data_directory, volume_script
 from shardwright.platforms.kubernetes.manifests import pods_of
+from shardwright.platforms.kubernetes.pod_names import set_of
 from shardwright.platforms.kubernetes.pods import PodState
 from shardwright.platforms.survey_script import CHECK_SECONDS, DiskVerb
 from shardwright.server.disk_facts import parse_disk
@@ -159,9 +160,9 @@ class Volumes:
             labels, label = if_allowed(lambda: node_labels(api)) or {}, node_label(api.namespace, spec.name)
             if any(label not in labels.get(node.name, {}) for node in listed):  # this run has yet to prepare it
                 return []
-        served = {_set_of(name) for name, pod in self._pods.items() if pod.ready and not pod.leaving}
+        served = {set_of(name) for name, pod in self._pods.items() if pod.ready and not pod.leaving}
         # The old template may be the very reason why no pod starts.
-        return [name for name in names if _set_of(name) not in {*served, *self.changing} and name not in self.late]
+        return [name for name in names if set_of(name) not in {*served, *self.changing} and name not in self.late]
 
     def _await_deleted(self, names: Collection[str]) -> None:
         """Let those of these pods end that are being deleted. Until then, their servers hand over and save."""
@@ -198,7 +199,7 @@ class Volumes:
             return Disk(unknown="it has no volume yet, and may get a directory with data", pending=True)
         surplus = [other for other in pods_with_data(spec.name, claims) if other not in names]
         for other in silent_pods(surplus, self._pods):
-            if _set_of(other) == _set_of(name):
+            if set_of(other) == set_of(name):
                 return Disk(unknown=f"it has no volume, and data-{other} may have the data", pending=True)
         return Disk()
 
@@ -248,7 +249,7 @@ class Volumes:
                 mounts.end()
 
     def _template(self, pod: str) -> Mapping[str, Any]:
-        name = _set_of(pod)
+        name = set_of(pod)
         if name not in self._templates:
             self._templates[name] = self.platform.pod_template(name)
         return self._templates[name]
@@ -281,10 +282,6 @@ class PodDataShell:
             )
         except OSError as error:
             return [f"its pod can't be asked: {error}"]
-
-
-def _set_of(pod: str) -> str:
-    return pod.rpartition("-")[0]
 
 
 def _reason(lines: list[str]) -> str:

@@ -15,6 +15,7 @@ from shardwright.platforms.kubernetes.control.pods.watch_pods import read_pods
 from shardwright.platforms.kubernetes.control.storage.disk_pods import DiskPods
 from shardwright.platforms.kubernetes.control.storage.volumes import read_claims
 from shardwright.platforms.kubernetes.disk_pod import shard_topology_key
+from shardwright.platforms.kubernetes.pod_names import set_of
 from shardwright.waiting import Wait
 
 LIMIT = 30.0
@@ -28,7 +29,7 @@ def reserved_nodes(platform: KubernetesPlatform, members: Collection[str], start
     If a disk pod does not start, its node is not reserved.
     """
     repelled = repelled_pods(members, starting, _with_volumes(platform), _scheduled(platform))
-    templates = {name: platform.pod_template(_set_of(name)) for name in repelled}
+    templates = {name: platform.pod_template(set_of(name)) for name in repelled}
     repelled = {name: pods for name, pods in repelled.items() if shard_topology_key(templates[name])}
     if not repelled:
         yield
@@ -56,7 +57,7 @@ def repelled_pods(
     for name in members:
         if name not in with_volumes or name in scheduled:
             continue
-        rivals = {pod for pod in starting if _set_of(pod) == _set_of(name) and pod not in with_volumes}
+        rivals = {pod for pod in starting if set_of(pod) == set_of(name) and pod not in with_volumes}
         if rivals:
             repelled[name] = rivals
     return repelled
@@ -73,7 +74,3 @@ def _with_volumes(platform: KubernetesPlatform) -> set[str]:
 
 def _scheduled(platform: KubernetesPlatform) -> set[str]:
     return {name for name, pod in read_pods(platform.api, platform.spec.name).items() if pod.node}
-
-
-def _set_of(pod: str) -> str:
-    return pod.rpartition("-")[0]

@@ -40,3 +40,8 @@ def _declared(spec: ClusterSpec) -> Iterator[Seat]:
         for member in range(1 + spec.replicas):
             name = f"{set_name(spec.name, shard)}-{member}"
             yield Seat(name, host=name, zone=name, shard=shard)
+
+
+def set_of(pod: str) -> str:
+    """The name of the StatefulSet of this pod."""
+    return pod.rpartition("-")[0]
