@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import re
 import subprocess
-from importlib.metadata import version
 
 import pytest
+from scripts.releasing import version
 from tests.kit.projects.environments import client
 from tests.kit.projects.local_cluster import STANDALONE, claimed
 
@@ -21,7 +21,7 @@ def test_a_newer_guard_and_its_service_stay_until_the_user_goes_back(tmp_path):
         (guard,) = local.base.rglob("shardwright-guard")
         (service,) = (path for path in guard.parent.iterdir() if path.is_file() and path != guard)
         ours = {path: path.read_text() for path in (guard, service)}
-        assert f"# version: {version('shardwright')}\n" in ours[guard]
+        assert f"# version: {version.checked(tag=None)}\n" in ours[guard]
         guard.write_text(re.sub("# version: .*", "new_value=1\n# version: 10.0.0", ours[guard]) + "# new code\n")
         service.write_text(ours[service] + "# new code\n")
         theirs = {path: path.read_text() for path in ours}
