@@ -10,7 +10,7 @@ import hashlib
 import json
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
-from functools import cache, cached_property
+from functools import cache, cached_property, partial
 from pathlib import Path
 from typing import TYPE_CHECKING
 
@@ -76,6 +76,7 @@ class Environment:
     A spec that was given as a mapping has its `text`, and a `path` in the working directory where no file is. `origin`
     is the inventory that gave the hosts; None if the spec lists them. For `allowed` and `makes_ca`, see
     `certificate_files.certificates_of`. `members` are the servers for clients, if `clients.members` has found them.
+    `read_again` is set while placeholders stand for the spec's passwords: see `with_passwords`.
     """
 
     path: Path
@@ -89,6 +90,15 @@ class Environment:
     allowed: tuple[str, ...] = ()
     makes_ca: bool = True
     members: tuple[Seat, ...] = ()
+    read_again: Callable[[], Environment] | None = field(default=None, repr=False, compare=False)
+
+    def with_passwords(self) -> Environment:
+        """Itself; or, if it was read without passwords, the result of reading its source with them.
+
+        Raises:
+            ShardwrightError: see `read`.
+        """
+        return self if self.read_again is None else self.read_again()
 
     @cached_property
     def mode(self) -> Mode:
@@ -244,7 +254,9 @@ def read(
     if inventory and finder.origin is None:
         found, wanted = f"no group, but the command has --inventory {inventory}", "hosts: {group: NAME}"
         raise SpecError([Problem("inventory-differs", "hosts", found, wanted, "leave out --inventory")], file=file)
-    return Environment(path, spec, warnings, text=text, origin=finder.origin)
+    again = partial(read, source, running=running, inventory=inventory, env=env, read_secret=read_secret)
+    read_again = None if passwords else cache(again)
+    return Environment(path, spec, warnings, text=text, origin=finder.origin, read_again=read_again)
 
 
 def path_of(source: Path | Mapping[str, object]) -> Path:

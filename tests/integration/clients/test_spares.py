@@ -15,6 +15,7 @@ from pathlib import Path
 from shardwright.deploys import cluster
 Path("urls").write_text(" ".join(cluster("cluster.yml").client_urls))
 """
+WITH_WEB_HOST = 'web = ["@local"]\ncache = [("cache.invalid", {"shardwright_host": "here"})]\n'
 SOCKETS = "settings: {unixsocket: '/run/cache/{port}.sock'}\n"
 
 
@@ -37,6 +38,13 @@ def test_clients_get_only_members_when_a_spare_sorts_first(tmp_path):
         assert ports_in(local.shardwright("connect", ".").out) == members
         assert ports_in((tmp_path / "urls").read_text()) == members
         assert ports_in(deploy.out) == members
+
+        (tmp_path / "both.py").write_text(WITH_WEB_HOST)
+        web_job = ("deploy.py", "--limit", "web")
+        (tmp_path / "urls").unlink()
+        assert pyinfra(local, *web_job, inventory="both.py").code == 0
+        assert ports_in((tmp_path / "urls").read_text()) == members
+        assert "may be spares" in pyinfra(local, *web_job, inventory="both.py", SHARDWRIGHT_PASSWORD="").err
 
         with Servers(tmp_path / "source", local.ports[4:5], settings={"cluster-enabled": "no"}) as (source,):
             url = f"redis://localhost:{source.port}"

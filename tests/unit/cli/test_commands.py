@@ -220,3 +220,15 @@ def test_a_bundle_is_verified_as_json() -> None:
     fields = json.loads(run("bundle", "verify", str(default_bundle()), "--json").stdout)
     assert (fields["product"], fields["arch"]) == ("valkey", platform.machine())
     assert fields["files"] == len(files) - 1  # without the manifest
+
+
+def test_render_masks_the_password_in_the_checks_of_haproxy(tmp_path: Path) -> None:
+    (tmp_path / "cluster.yml").write_text(
+        "name: cache\nengine: valkey\nmode: sentinel\nspread: none\nhaproxy: {port_offset: 100}\n"
+        'hosts: [{name: here, address: 127.0.0.1, connect: "@local", ports: [7001, 7002, 7003]}]\n'
+        "security: {password: {env: ONE}}\nusers: {metrics: {role: exporter, password: {env: OTHER}}}\n"
+    )
+    files = run("render", str(tmp_path)).output
+    assert b"AUTH".hex() in files
+    assert b"unread-password".hex() not in files
+    assert "unread-password" not in files

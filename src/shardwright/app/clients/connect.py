@@ -115,7 +115,11 @@ def observed_connection(environment: Environment, user: UserSpec, *, reveal: boo
 
 
 def declared_connection(environment: Environment, user: UserSpec, *, reveal: bool) -> Connection:
-    """Like `observed_connection`, but from the spec alone. So it works before the first deploy, and makes no CA."""
+    """Like `observed_connection`, but from the spec alone. So it works before the first deploy, and makes no CA.
+
+    Raises:
+        ShardwrightError: with `reveal`, the passwords can't be read.
+    """
     return _connection(
         environment, _declared_endpoints(environment), _declared_ca(environment.spec), user, reveal=reveal
     )
@@ -125,7 +129,10 @@ def _connection(
     environment: Environment, servers: tuple[ClientEndpoint, ...], ca: str, user: UserSpec, *, reveal: bool
 ) -> Connection:
     spec, tls = environment.spec, environment.spec.tls
-    password = user.password if reveal else None
+    password = None
+    if reveal and user.password is not None:
+        # `user` has only a placeholder if the run has needed no password so far.
+        password = client_of(environment.with_passwords(), user.name).password
     proxies, outside = proxy_endpoints(environment), outside_endpoints(environment)
     kind = _client_kind(spec)
     entries = servers

@@ -88,6 +88,7 @@ def _shown(file: File, security: Security) -> str:
     """Return the file's text without secrets. We know how they are written there, so the rest stays exact."""
     passwords = [login.password for login in security.logins if len(login.password)]
     forms = {form for one in passwords for form in (one.reveal(), quote(one.reveal()), hash_of(one))}
+    forms |= {one.reveal().encode().hex() for one in passwords}  # in haproxy's checks
     forms |= {secret.reveal() for user in security.users for secret in user.hashes}
     text = file.content
     for form in sorted(forms, key=len, reverse=True):

@@ -18,7 +18,6 @@ from shardwright.frontends.cli.command_run import (
     environment_argument,
     exits_with_code,
     find_file,
-    given_inventory,
     inventory_flag,
     read_environment,
 )
@@ -46,13 +45,11 @@ def _session(environment: str, *, passwords: bool = True) -> Iterator[Session]:
 def _without_spares(environment: Environment) -> Environment:
     """Asks the servers which of them are members, if that is open. Only this needs the passwords."""
     from shardwright.app.clients.members import has_spares, with_observed_members
-    from shardwright.app.environment import read
 
     if not has_spares(environment):
         return environment
     with suppress(SpecError):
-        with_passwords = read(environment.path, inventory=given_inventory())
-        if members := with_observed_members(with_passwords).members:
+        if members := with_observed_members(environment.with_passwords()).members:
             return replace(environment, members=members)
     echo("some of these may be spares: to leave them out, connect needs the password and running servers", err=True)
     return environment

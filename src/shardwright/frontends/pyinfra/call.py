@@ -20,13 +20,13 @@ from pyinfra.api import FunctionCommand, Host, State, operation
 from pyinfra.api.operation import OperationMeta
 from pyinfra.context import ctx_host
 
-from shardwright.app.clients.members import with_observed_members
+from shardwright.app.clients.members import has_spares, with_observed_members
 from shardwright.app.environment import Environment
 from shardwright.app.front_end import FrontEnd
 from shardwright.app.request import Request
 from shardwright.app.run import Outcome, record_refusal, run
 from shardwright.app.session import Session
-from shardwright.errors import ObservationError, PlanError, ShardwrightError, merged
+from shardwright.errors import ObservationError, PlanError, ShardwrightError, SpecError, merged
 from shardwright.frontends.outcome_text import show_error, show_outcome
 from shardwright.frontends.pyinfra import internals
 from shardwright.frontends.pyinfra.command_line import CommandLine, spelling
@@ -83,7 +83,15 @@ class Call:
     @cached_property
     def for_clients(self) -> Environment:
         """The environment whose addresses a script gets. The servers are asked at most once, for all hosts."""
-        return with_observed_members(self.environment)
+        environment = self.environment
+        if not has_spares(environment):
+            return environment
+        try:
+            return with_observed_members(environment.with_passwords())
+        except SpecError as error:  # a job on other hosts need not have the passwords
+            causes = "; ".join(f"{problem.path}: {problem.found}" for problem in error.problems)
+            logger.warning(f"{environment.spec.name}: some addresses may be spares; no server can be asked ({causes})")
+            return environment
 
     @property
     def failed(self) -> bool:

@@ -51,7 +51,6 @@ Hosts = list[tuple[str, dict[str, Any]]]
 class _Loaded(BaseStateCallback):
     """The specs that `load_inventory` has loaded for one run of pyinfra, and why logins have failed."""
 
-    has_passwords: bool = True
     clusters: list[tuple[Environment, dict[str, str]]] = field(default_factory=list)
     """Each environment, with pyinfra's names of its hosts by their names in the spec."""
     failures: dict[Host, Exception] = field(default_factory=dict)
@@ -105,7 +104,7 @@ def load_inventory(inventory_file: str, *, nodes: bool = False) -> dict[str, Hos
     names = {host.name: "@local" if host.connect == "@local" else host.name for host in specs}
     if (state := ctx_state.get()) is not None:  # type: ignore[no-untyped-call]
         if state not in _LOADED:
-            _LOADED[state] = _Loaded(has_passwords=passwords)
+            _LOADED[state] = _Loaded()
             if line is not None:
                 internals.after_init(state, lambda: _check_early(state, line))
         _LOADED[state].clusters.append((loaded, names))
@@ -157,10 +156,10 @@ def default_cluster(state: State, inventory_path: str | None) -> tuple[Environme
         loaded, names = clusters[0]
         if {host.name for host in state.inventory} >= set(names.values()):
             members = {name: state.inventory.get_host(known) for name, known in names.items()}
-            if _LOADED[state].has_passwords or is_left_out(loaded, members):
+            if is_left_out(loaded, members):
                 return loaded, members
             with naming_vanished_hosts(loaded.path):
-                return environment.load(loaded.path), members
+                return loaded.with_passwords(), members
         return load_cluster(loaded.path, state.inventory, inventory_path)
     inventory = Path(inventory_path or "")
     if inventory.is_file() and (beside := inventory.with_name("cluster.yml")).is_file():

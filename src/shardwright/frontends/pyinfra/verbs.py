@@ -142,11 +142,11 @@ class Result:
         try:
             with unchanged():
                 login = client_of(environment, user, "connect(user=...)")
+                return declared_connection(self._call.for_clients, login, reveal=password)
         except ShardwrightError as error:
             if self._call.line is None:
                 raise
             self._call.line.refuse(error)
-        return declared_connection(self._call.for_clients, login, reveal=password)
 
     def did_change(self) -> bool:
         """Whether the run has succeeded and changed anything, on any host or in the cluster. For `_if`."""
