@@ -18,3 +18,7 @@ looks_different() {
             exit !(unequal && answers == 2)
         }'
 }
+
+series_in_answer() { # of INFO server. Valkey gives a fixed version of Redis first, and then its own.
+    printf '%s\n' "$said" | awk -F '[:.]' '/^(redis|valkey)_version:/ { series = $1 $2 "." $3 } END { print series }'
+}

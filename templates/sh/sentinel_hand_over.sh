@@ -36,6 +36,33 @@ keeps_replicas() {
 
 online_replicas() { printf '%s\n' "$said" | sed -n 's/^slave[0-9]*:ip=\(.*\),port=\([0-9]*\),state=online,.*/\1:\2/p'; }
 
+# REPLICAS: prints those that run the series of this server, unless all do. It may be unable to copy a newer one.
+same_series() (
+    to_server 'INFO server'
+    own_series=$(series_in_answer) alike='' mixed=''
+    for where in $1; do
+        talk "${where%:*}" "${where##*:}" 'INFO server' || continue
+        if [ "$(series_in_answer)" = "$own_series" ]; then alike="$alike $where"; else mixed=yes; fi
+    done
+    [ -z "$mixed" ] || echo "$alike"
+)
+
+# REPLICAS: makes the first that is not held the first choice of the Sentinels. Sets `favourite` and `usual_priority`.
+prefer_first() {
+    for favourite in $1; do
+        talk "${favourite%:*}" "${favourite##*:}" 'CONFIG GET replica-priority' || continue
+        usual_priority=$(printf '%s\n' "$said" | grep -x '[0-9][0-9]*')
+        [ "${usual_priority:-0}" -gt 1 ] || continue
+        talk "${favourite%:*}" "${favourite##*:}" 'CONFIG SET replica-priority 1'
+        return 0
+    done
+    favourite=''
+}
+
+end_preference() {
+    [ -z "$favourite" ] || talk "${favourite%:*}" "${favourite##*:}" "CONFIG SET replica-priority $usual_priority"
+}
+
 fail_over() { # logs how it went
     heir=
     to_server 'INFO replication'

@@ -7,6 +7,7 @@ hand_over() { # never fails; it logs problems, and the stop continues
     shard=$(printf '%s\n' "$said" | awk -v me="$me" '
         NF >= 8 && $3 ~ /slave/ && $4 == me && $3 !~ /,fail|noaddr/ { sub(/@.*/, "", $2); print $2 }')
     [ -n "$shard" ] || return 0
+    own_series=$(series_in_answer)
     if [ $((alive + 1)) -lt $((size / 2 + 1)) ]; then
         tell "no majority of primaries is left to elect a replica: stopping without a handover"
         return 0
@@ -26,7 +27,8 @@ choose_in_step() { # sets `best`
     best='' best_rank=0
     for where in $shard; do
         ask_server "${where%:*}" "${where##*:}" && [ "$role $follows $link $loading" = 'slave yes up 0' ] || continue
-        rank=$(successor_rank "$reached" "$offset" "$(fact says '^aof_rewrite_(in_progress|scheduled):1')" "$(fact in_primary_zone "$where")")
+        rank=$(successor_rank "$reached" "$offset" "$(fact says '^aof_rewrite_(in_progress|scheduled):1')" \
+            "$(fact in_primary_zone "$where")" "$(fact test "$(series_in_answer)" = "$own_series")")
         [ "$rank" -gt "$best_rank" ] || continue
         if differs "$asked" "$where"; then
             tell "$where has other data than this server: it is not asked to take over"

@@ -214,8 +214,9 @@ hold_for() (
 
 # Prints a number that is higher for a better successor at a planned stop; 0 for a replica that is 16 MiB behind.
 successor_rank() (
-    primary_offset=$1 offset=$2 rewrites=$3 in_primary_zone=$4
+    primary_offset=$1 offset=$2 rewrites=$3 in_primary_zone=$4 same_series=$5
     [ $((primary_offset - offset)) -lt 16777216 ] || exec echo 0
+    [ "$same_series" = no ] || offset=$((offset + 67108864)) # this server may be unable to copy a newer one
     case $rewrites,$in_primary_zone in
     yes,*) echo 1 ;; # its copy may not be on its disk; but without a handover, it would be elected
     no,yes) echo $((offset + 33554432)) ;;

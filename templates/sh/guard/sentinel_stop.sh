@@ -12,7 +12,7 @@ hand_over() { # PORT: never fails; it logs problems, and the stop continues
     fi
     replicas=$(online_replicas)
     choose_sentinel || return 0
-    prefer_zone
+    choose_favourite
     refresh_roles
     time_failover
     if fail_over; then
@@ -20,20 +20,13 @@ hand_over() { # PORT: never fails; it logs problems, and the stop continues
     else # the server may continue, for example if it can't save: writes wait only until the signal has had time to arrive
         to_server 'FAILOVER ABORT' MULTI 'CLIENT UNPAUSE' 'CLIENT PAUSE 2000 WRITE' EXEC
     fi
-    [ -z "$favourite" ] || talk "${favourite%:*}" "${favourite##*:}" "CONFIG SET replica-priority $usual_priority"
+    end_preference
 }
 
-# Makes a replica in the primary zone the first choice of the Sentinels, unless it is held. Sets `favourite` and `usual_priority`.
-prefer_zone() {
-    for favourite in $replicas; do
-        in_primary_zone "$favourite" || continue
-        talk "${favourite%:*}" "${favourite##*:}" 'CONFIG GET replica-priority' || continue
-        usual_priority=$(value_of replica-priority)
-        [ "${usual_priority:-0}" -gt 1 ] || continue
-        talk "${favourite%:*}" "${favourite##*:}" 'CONFIG SET replica-priority 1'
-        return 0
-    done
-    favourite=''
+choose_favourite() { # the series counts more than the primary zone
+    alike=$(same_series "$replicas")
+    in_zone=$(for where in ${alike:-$replicas}; do ! in_primary_zone "$where" || echo "$where"; done)
+    prefer_first "$in_zone $alike"
 }
 
 all_told() { # the Sentinel that tells the others may be on this host, and stop next
