@@ -25,6 +25,7 @@ ENVIRONMENT = "inventories/NAME"
 UNSAVED = "SPEC.yml"
 """Stands for a spec that was given as a mapping: the command line needs it as a file."""
 FIREWALL = "if a firewall blocks the client ports for this machine, open them, or set  transport: ssh  in cluster.yml"
+_HOST_UPGRADE = re.compile(r"With your command that upgrades a host: .*? ask for it under engine")
 _USUAL_FILE = re.compile(r"(?<![\w./-])cluster\.yml\b")
 _WITH_ENVIRONMENT = re.compile(rf"shardwright(?: [a-z]+){{1,2}} {ENVIRONMENT}(?![\w/])")
 _COMMAND = re.compile(
@@ -62,7 +63,8 @@ def for_environment(place: str, inventory: str = "") -> Wording:
 
 
 def for_pods(text: str) -> str:
-    """For Kubernetes, which has no ``transport``."""
+    """For Kubernetes, which has no ``transport`` and no `reboot`."""
+    text = _HOST_UPGRADE.sub("Name an image with that exact version as kubernetes.image", text)
     return text.replace(FIREWALL, "check for a hung volume, or a NetworkPolicy that blocks this machine")
 
 

@@ -107,8 +107,8 @@ class Maintenance(Protocol):
     def settle(self, excused: str = "") -> Sequence[Group]:
         """Wait until all servers answer, agree and are linked; then like `look`.
 
-        Replicas on the host `excused` may stay without a link: their primary may be newer. Unlike `Mode.await_ready`,
-        it fails when time runs out, because a server goes down next.
+        Replicas on the host `excused` may stay without a link: their primary may be newer. So may those that are
+        stranded already. Unlike `Mode.await_ready`, it fails when time runs out, because a server goes down next.
         """
 
     def fail_over(self, step: Failover) -> None:

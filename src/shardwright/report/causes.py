@@ -12,7 +12,7 @@ CAUSES = (
     *("duplicate-node-id", "unknown-member", "not-alone"),
     *("persistence-failing", "memory-full", "clients-full"),
     *("password-retired", "user-unlike", "replication-password", "replication-login"),
-    *("copies-repeat", "keys-hidden"),
+    *("engine-older", "copies-repeat", "keys-hidden"),
 )
 """Codes that name a fault, and not only its effect. A fault may be the reason for those after it."""
 NOTES = (

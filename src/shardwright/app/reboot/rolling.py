@@ -17,6 +17,7 @@ from shardwright.errors import ApplyError, PlanError
 from shardwright.model.plan import Failover, Hazard, Phase, Plan, Until
 from shardwright.model.progress import PhaseProgress
 from shardwright.model.reboot import BootState, Note, Turn
+from shardwright.model.seat import Seat
 from shardwright.model.start_state import storage_losses
 from shardwright.modes.mode import Maintenance
 from shardwright.modes.replication.control.await_saved import await_saved
@@ -32,6 +33,8 @@ from shardwright.modes.replication.maintenance import (
     handovers,
     next_host,
     require_readable,
+    require_stranded_first,
+    stranded_hosts,
 )
 from shardwright.modes.replication.roll import may_have_damaged_aof
 from shardwright.modes.replication.sync_memory import require_sync_memory
@@ -159,12 +162,16 @@ class RollingReboot(Job[RebootStep]):
         """See `Job.plan`.
 
         Raises:
-            PlanError: ``handover-to-older``, ``sync-lacks-memory``, ``reboot-need-unknown``.
+            PlanError: ``handover-to-older``, ``engine-older``, ``sync-lacks-memory``, ``reboot-need-unknown``.
         """
         self.due = [name for name in self.machines if self._is_due(name)]
         if not self.due and not self.turns:
             return Plan()
         groups = self.servers.look()
+        require_stranded_first(groups, self.due)
+        if not self.task.patches:  # nothing will bring another engine
+            for name in sorted(stranded_hosts(groups).intersection(self.due)):
+                require_readable(groups, name, *self.machines[name].engine())
         hazards = [hazard for name in self.due for hazard in downtime_hazards(groups, name)]
         hazards += self._last_copy_hazards(groups)
         hazards += self._buffer_hazards(groups)
@@ -257,6 +264,8 @@ class RollingReboot(Job[RebootStep]):
             groups = after(groups, failovers)
         if self._unfinished(self.machines.keys() - self.due):
             yield _END
+        if stranded_hosts(groups):
+            return
         for failover in self.servers.spread(groups):
             yield Phase("spread the primaries", (Spread(failover),))
 
@@ -303,9 +312,11 @@ class RollingReboot(Job[RebootStep]):
             found = f"{self._host} still has a primary" if self._host else "the primaries are not spread"
             hint = "something else changes this deployment at the same time; stop it and run again"
             raise ApplyError("does-not-converge", f"after {TRIES} failovers for each shard, {found}", hint=hint)
-        if any(isinstance(step, Reboot | RestartReplaced) for step in phase.steps):
-            check = self._checks[self._host]
-            require_readable(groups, self._host, check.product, check.version)
+        if any(isinstance(step, HandOver | Patch | Reboot | RestartReplaced) for step in phase.steps):
+            require_stranded_first(groups, [self._host])
+            if (check := self._checks.get(self._host)) is not None:
+                failovers = [step.failover for step in phase.steps if isinstance(step, HandOver)]
+                require_readable(after(groups, failovers), self._host, check.product, check.version)
 
     def _last_copy_hazards(self, groups: Sequence[Group]) -> Iterator[Hazard]:
         supervisor, seats = self.context.supervisor, [member.seat for group in groups for member in group.members]
@@ -315,7 +326,7 @@ class RollingReboot(Job[RebootStep]):
             yield from read_last_copy_hazards(stopping, seats, losses, self.context.transport)
 
     def _buffer_hazards(self, groups: Sequence[Group]) -> Iterator[Hazard]:
-        shards = [{member.seat: member.view for member in group.members} for group in groups]
+        shards = [group.views for group in groups]
         restarted = [seat for shard in shards for seat in shard if seat.host in self.due]
         return buffer_hazards(restarted, shards, (), self.context)
 
@@ -390,7 +401,9 @@ class RollingReboot(Job[RebootStep]):
     def _await_replicas(self, name: str, progress: PhaseProgress) -> None:
         groups = self._settle_on_disk(name, excused="")
         shards = _shards_on(name, groups)
-        wanted = {replica.seat: group.primary.offset for group in shards for replica in group.replicas}
+        wanted: dict[Seat, int] = {}
+        for group in shards:
+            wanted |= {one.seat: group.primary.offset for one in group.replicas if one.seat not in group.stranded}
 
         def lag() -> str:
             offsets = {member.seat: member.offset for group in self.servers.settle() for member in group.members}

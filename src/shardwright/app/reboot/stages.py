@@ -26,6 +26,8 @@ from shardwright.platforms.hosts.control.host_access import HostInspection
 from shardwright.platforms.hosts.control.rebooter import control_machine
 
 SHOWN = 5
+_WITHOUT_REPLICAS = ("writes-refused", "write-unconfirmed", "canary-refused")
+"""What a proof finds on a primary whose replicas are stranded."""
 
 
 def refuse_own_machine(environment: Environment, included: Collection[str] | None) -> None:
@@ -57,7 +59,11 @@ def reboot(session: Session) -> None:
 def preview_reboot(session: Session) -> None:
     """Like `reboot`, but it judges the deployment by one look, because a proof writes keys."""
     with _prepared(session) as job:
-        _require_healthy(session.mode.status(replace(job.context, progress=no_progress)))
+        report = session.mode.status(replace(job.context, progress=no_progress))
+        _require_healthy(report)
+        for finding in report.findings:
+            if finding.code == "versions-mixed":
+                session.warn(f"[{finding.code}] {finding.message}")
         _execute(session, job)
 
 
@@ -114,6 +120,9 @@ def _require_healthy(report: Report) -> None:
     """Too many primaries in one failure domain are no obstacle: each handover may cause that, and the run ends it."""
     errors = [finding for finding in report.findings if finding.severity is Severity.ERROR]
     errors = [finding for finding in errors if finding.code != "setting-temporary"]  # the run undoes them
+    # Only an upgrade helps a stranded replica. The job sees to it that no other host goes down first.
+    if stranded := {finding.subject for finding in errors if finding.code == "engine-older"}:
+        errors = [one for one in errors if one.subject not in stranded and one.code not in _WITHOUT_REPLICAS]
     if errors := [finding for finding in errors if not finding.code.endswith("-loss-fatal")]:
         lines = "".join(f"\n- [{finding.code}] {finding.message}" for finding in errors[:SHOWN])
         text = f"the deployment is not healthy, so no host may go down:{lines}"

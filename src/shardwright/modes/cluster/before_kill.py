@@ -14,6 +14,7 @@ from shardwright.modes.cluster.shard_copies import leading_nodes, live_copies
 from shardwright.modes.cluster.state import ClusterState
 from shardwright.modes.cluster.topology import Topology
 from shardwright.modes.replication.hand_over import Candidate, hand_over_before_kill, stranded, successor
+from shardwright.modes.replication.older_replicas import engine_ranks
 
 LIMIT = 120.0
 """Seconds for the failovers. A Redis replica repeats a lost election only after four node timeouts."""
@@ -39,7 +40,9 @@ def plan_before_kill(topology: Topology, state: ClusterState, failing: Collectio
             for seat in in_sync
             if seat not in failing
         ]
-        outcome = hand_over_before_kill(primary, successor(candidates, lambda seat: (-views[seat].offset,)))
+        by_engine = engine_ranks(primary, shard.members, views)
+        ranks = {seat: (*by_engine(seat), -views[seat].offset) for seat in in_sync}
+        outcome = hand_over_before_kill(primary, successor(candidates, ranks.__getitem__))
         if isinstance(outcome, Hazard):
             hazards.append(outcome)
         elif votes <= shards // 2:

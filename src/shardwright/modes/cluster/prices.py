@@ -32,6 +32,7 @@ from shardwright.modes.cluster.resync_of import resync_of
 from shardwright.modes.cluster.state import ClusterState
 from shardwright.modes.replication.rates import COPIED_BYTES, FAILOVER, FOLLOWS, START
 from shardwright.modes.replication.resync import backlog_advice
+from shardwright.modes.replication.stranded_replicas import format_advice
 
 TRIMMED_ENTRIES = "in streams that move, consumer groups lose the pending entries of trimmed or deleted messages"
 """An atomic migration rebuilds pending entries with XCLAIM, which skips these. MIGRATE keeps them."""
@@ -71,6 +72,7 @@ def price(
     copies = _Copies.of(state)
     phases = tuple(_phase(phase, state, weights, copies, round_trip) for phase in made.phases)
     advice = backlog_advice(resync_of(step.node, state) for step in made.steps if isinstance(step, Restart))
+    advice += format_advice(state.views)
     atomic = [_Move.of(s, weights.get(s.node)) for s in made.steps if isinstance(s, MigrateSlots) and s.atomic]
     if any(move.keys != 0 for move in atomic):
         advice = (*advice, TRIMMED_ENTRIES)

@@ -10,6 +10,7 @@ from shardwright.model.seat import Seat
 from shardwright.model.slots import ALL_SLOTS, SlotSet
 from shardwright.model.wire import Silence
 from shardwright.modes.cluster.observation import Health, NodeView, Role
+from shardwright.modes.replication.stranded_replicas import stranded_replicas
 
 
 @dataclass(frozen=True, slots=True)
@@ -138,6 +139,7 @@ class ClusterState:
         differing: replicas whose data differs from their primary's, and how.
         storage_losses: servers that would come back from a restart without their data files, and why.
         own_settings: the settings that each server should have beside those of all.
+        same_program: servers that are known to keep their program at a restart.
     """
 
     nodes: Mapping[Seat, NodeState]
@@ -158,6 +160,23 @@ class ClusterState:
     differing: Mapping[Seat, str] = field(default_factory=dict)
     storage_losses: Mapping[Seat, str] = field(default_factory=dict)
     own_settings: Mapping[Seat, Mapping[str, str]] = field(default_factory=dict)
+    same_program: frozenset[Seat] = frozenset()
+
+    @property
+    def upgraded(self) -> set[Seat]:
+        """The outdated servers that may come back with another engine."""
+        return self.outdated.keys() - self.same_program
+
+    @property
+    def followed(self) -> dict[Seat, Seat]:
+        """The server that each replica follows, with or without a link."""
+        by_id = self.by_id
+        return {seat: by_id[node.primary_id].seat for seat, node in self.nodes.items() if node.primary_id in by_id}
+
+    @property
+    def stranded(self) -> dict[Seat, Seat]:
+        """The replicas that have no link and can't read the snapshots of their primaries, with these."""
+        return stranded_replicas(self.followed, self.views)
 
     @property
     def views(self) -> dict[Seat, NodeView]:

@@ -40,7 +40,7 @@ class Candidate:
     def of(cls, seat: Seat, view: ObservedServer, primary: ObservedServer, difference: str = "") -> Candidate:
         """Judge a replica by what it and its primary report."""
         unlinked = not view.primary_link_up or view.syncing
-        return cls(seat, unlinked, bool(view.failing), difference, _is_older(view, primary))
+        return cls(seat, unlinked, bool(view.failing), difference, is_older(view, primary))
 
     @property
     def flaws(self) -> tuple[bool, ...]:
@@ -48,9 +48,10 @@ class Candidate:
         return self.unlinked, self.failing, bool(self.difference), self.older
 
 
-def _is_older(replica: ObservedServer, primary: ObservedServer) -> bool:
+def is_older(server: ObservedServer, other: ObservedServer) -> bool:
+    """Whether `server` runs an older series than `other`."""
     try:
-        return Version.parse(replica.version).series < Version.parse(primary.version).series
+        return Version.parse(server.version).series < Version.parse(other.version).series
     except SpecError:
         return False
 

@@ -66,6 +66,13 @@ def without_hold(settings: Mapping[str, str]) -> dict[str, str]:
     return {name: value for name, value in settings.items() if name not in HOLD_SETTINGS}
 
 
+def as_if_released(settings: Mapping[str, str], wanted: Mapping[str, str]) -> dict[str, str]:
+    """The settings of a stranded replica for a planner, which must neither wait for its copy nor end its hold."""
+    if not has_hold(settings):
+        return dict(settings)
+    return without_hold(settings) | {name: value for name, value in wanted.items() if name in HOLD_SETTINGS}
+
+
 def awaits_first_copy(server: ObservedServer) -> bool:
     """Whether the server is a held replica that has not copied its primary yet."""
     return is_held(server) and not server.primary_link_up

@@ -20,6 +20,7 @@ from shardwright.model.wording import count
 from shardwright.modes.replication.downtime import hazards_without_successor
 from shardwright.modes.replication.hand_over import Candidate, successor
 from shardwright.modes.replication.observed_server import ObservedServer
+from shardwright.modes.replication.stranded_replicas import stranded_error, stranded_replicas
 from shardwright.server.limits import replicas_to_write
 
 
@@ -51,18 +52,52 @@ class Group:
         """The primary and its replicas."""
         return self.primary, *self.replicas
 
+    @property
+    def views(self) -> dict[Seat, ObservedServer]:
+        """What each member reports."""
+        return {member.seat: member.view for member in self.members}
+
+    @property
+    def stranded(self) -> dict[Seat, Seat]:
+        """The replicas that have no link and can't read the snapshots of the primary, each with that primary."""
+        return stranded_replicas({member.seat: self.primary.seat for member in self.replicas}, self.views)
+
     def beyond(self, host: str) -> list[Member]:
         """The members that stay up while this host is down."""
         return [member for member in self.members if member.seat.host != host]
 
 
-def next_host(groups: Sequence[Group], waiting: Sequence[str]) -> str:
-    """Which of the `waiting` hosts goes down next."""
+def stranded_hosts(groups: Sequence[Group]) -> set[str]:
+    """The hosts with a stranded replica."""
+    return {seat.host for group in groups for seat in group.stranded}
 
-    def rank(host: str) -> tuple[bool, int]:
+
+def require_stranded_first(groups: Sequence[Group], hosts: Collection[str]) -> None:
+    """Refuse to take down one of `hosts` that has no stranded replica, while another host keeps one.
+
+    Raises:
+        PlanError: ``engine-older``.
+    """
+    urgent = stranded_hosts(groups)
+    others = [host for host in hosts if host not in urgent]
+    if not others or urgent.issubset(hosts):
+        return
+    stranded: dict[Seat, Seat] = {}
+    views: dict[Seat, ObservedServer] = {}
+    for group in groups:
+        stranded |= group.stranded
+        views |= group.views
+    raise stranded_error(f"{others[0]} can't go down now", stranded, views)
+
+
+def next_host(groups: Sequence[Group], waiting: Sequence[str]) -> str:
+    """Which of the `waiting` hosts goes down next. Those with stranded replicas come first."""
+    urgent = stranded_hosts(groups)
+
+    def rank(host: str) -> tuple[bool, bool, int]:
         led = [group for group in groups if group.primary.seat.host == host]
         stuck = any(group.beyond(host) and not _candidates(group, host) for group in led)
-        return stuck, len(led)
+        return host not in urgent, stuck, len(led)
 
     return min(waiting, key=rank)
 
@@ -140,7 +175,8 @@ def downtime_hazards(groups: Sequence[Group], host: str) -> Iterator[Hazard]:
     """What clients and data suffer while this host is down, after all its handovers."""
     for group in groups:
         staying, view = group.beyond(host), group.primary.view
-        if len(staying) == len(group.members):
+        # A stranded replica is of no use to its primary, so nobody misses it.
+        if all(member.seat.host != host or member.seat in group.stranded for member in group.members):
             continue
         needed = replicas_to_write(view.settings)
         if not staying:

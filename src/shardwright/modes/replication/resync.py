@@ -11,6 +11,7 @@ from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 
 from shardwright.model.wording import count, size
+from shardwright.modes.replication.held_servers import COPY_DELAY, has_hold
 from shardwright.modes.replication.observed_server import ObservedServer
 from shardwright.modes.replication.rates import COPIED_BYTES, START
 from shardwright.server.last_save import skips_last_save
@@ -53,12 +54,14 @@ def resync(server: ObservedServer, mates: Sequence[ObservedServer]) -> Resync | 
     backlog = min(view.load.backlog for view in mates)
     away = START + data / COPIED_BYTES
     missed = round(written * away)
-    resumes = _knows_where_it_stood(server)
+    resumes = knows_where_it_stood(server)
     if resumes and missed <= backlog:
         return Resync(0, away, written, backlog)
     keys = any(view.keys for view in (server, *mates))
     copied = (data or None) if keys else 0
-    delay = int(server.settings.get("repl-diskless-sync-delay", "5"))
+    # The endless delay of a held server is not that of its primary.
+    settings = next((view.settings for view in (server, *mates) if not has_hold(view.settings)), {})
+    delay = int(settings.get(COPY_DELAY, "5"))
     return Resync(copied, away + delay + data / COPIED_BYTES, written, backlog, RESERVE * missed if resumes else 0)
 
 
@@ -75,7 +78,7 @@ def backlog_advice(restarted: Iterable[Resync | None]) -> tuple[str, ...]:
     )
 
 
-def _knows_where_it_stood(view: ObservedServer) -> bool:
+def knows_where_it_stood(view: ObservedServer) -> bool:
     """Whether the server finds its replication offset in the file that it loads at its start.
 
     In a cluster with several databases, the guard makes it forget the offset unless the last write went to database 0.

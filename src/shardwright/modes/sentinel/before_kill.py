@@ -7,6 +7,7 @@ from collections.abc import Collection
 from shardwright.model.plan import Hazard, Plan
 from shardwright.model.seat import Seat
 from shardwright.modes.replication.hand_over import Candidate, hand_over_before_kill, stranded, successor
+from shardwright.modes.replication.older_replicas import engine_ranks
 from shardwright.modes.sentinel.state import State, unsettled
 from shardwright.modes.sentinel.switchover import switchover_phases
 from shardwright.modes.sentinel.topology import Topology
@@ -30,7 +31,8 @@ def plan_before_kill(topology: Topology, state: State, failing: Collection[Seat]
         for seat, view in state.servers.items()
         if view.primary == primary_view.at and seat not in failing
     ]
-    outcome = hand_over_before_kill(primary, successor(candidates))
+    best = successor(candidates, engine_ranks(primary, topology.nodes, state.servers))
+    outcome = hand_over_before_kill(primary, best)
     if isinstance(outcome, Hazard):
         return Plan((), (outcome,))
     return Plan(switchover_phases(topology, state, primary, outcome.node))

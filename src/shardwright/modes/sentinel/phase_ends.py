@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Collection, Iterator, Mapping
 
 from shardwright.model.endpoint import host_port
 from shardwright.model.plan import Configure, Failover, Phase, Promote, Restart, Step, Until
@@ -28,15 +28,21 @@ def unmet(phase: Phase, topology: Topology, before: State, state: State) -> Mapp
     return {step.node: lack for step in phase.steps for lack in _lacks(step, topology, before, state)}
 
 
-def awaited(phase: Phase, topology: Topology, state: State) -> str:
+def excused_replicas(phase: Phase, before: State, state: State) -> set[Seat]:
+    """The stranded replicas that the phase does not wait for: it has not stranded them, or their restart is to come."""
+    restarted = {step.node for step in phase.steps if isinstance(step, Restart)}
+    return (state.stranded.keys() & {*before.stranded, *before.outdated}) - restarted
+
+
+def awaited(phase: Phase, topology: Topology, state: State, excused: Collection[Seat] = ()) -> str:
     """What the whole deployment still lacks before the next phase; empty if nothing, or if that phase provides it."""
     if phase.until is Until.DETACHED:
         return ""
     if phase.until is Until.INTRODUCED and serves_alone(topology, state):
         return unintroduced(state)
     if phase.until is Until.REPLICATING and len(state.watches) < len(state.sentinels):
-        return unlinked(state)
-    return incomplete(topology, state)
+        return unlinked(state, excused)
+    return incomplete(topology, state, excused)
 
 
 def _lacks(step: Step, topology: Topology, before: State, state: State) -> Iterator[str]:

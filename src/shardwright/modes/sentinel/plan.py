@@ -32,8 +32,15 @@ from shardwright.model.saved_plan import digest
 from shardwright.model.seat import Seat
 from shardwright.model.sentinel_steps import Monitor, StopMonitoring
 from shardwright.model.servers import settings_on
-from shardwright.modes.replication.held_servers import COPY_DELAY, awaits_first_copy, is_held, is_unsynced, without_hold
-from shardwright.modes.replication.older_replicas import refuse_older_replicas
+from shardwright.modes.replication.held_servers import (
+    COPY_DELAY,
+    as_if_released,
+    awaits_first_copy,
+    is_held,
+    is_unsynced,
+    without_hold,
+)
+from shardwright.modes.replication.older_replicas import refuse_older_replicas, refuse_stranding
 from shardwright.modes.replication.recopy import recopy_hazards
 from shardwright.modes.replication.silence_remedies import refusal_hint, unreached
 from shardwright.modes.replication.sync_memory import require_sync_memory
@@ -78,6 +85,7 @@ def plan(topology: Topology, state: State) -> Plan:
     wrong = [s for s, w in state.watches.items() if w.primary != leader.at or leader.primary or outvoted(w, state)]
     idle = {seat: replace(state.sentinels[seat], watch=None) for seat in wrong}
     state = replace(state, sentinels={**state.sentinels, **idle})
+    state = _without_stranded_holds(topology, state)
     leaving = tuple(leaving_phases(topology, state))
     rolled, hazards = rolling_restart(topology, state, primary)
     recopies, recopy_risks = _recopies(topology, state, primary)
@@ -122,7 +130,16 @@ def plan(topology: Topology, state: State) -> Plan:
     )
     made = Plan(tuple(phase for phase in phases if phase.steps), hazards, fingerprint)
     refuse_older_replicas(made.steps, state.servers, state.outdated)
+    refuse_stranding(made.steps, state.followed, state.servers, state.upgraded)
     return made
+
+
+def _without_stranded_holds(topology: Topology, state: State) -> State:
+    views = dict(state.servers)
+    for seat in state.stranded:
+        settings = as_if_released(views[seat].settings, settings_on(topology, seat.host))
+        views[seat] = replace(views[seat], settings=settings)
+    return replace(state, servers=views)
 
 
 def changed_setting_hazards(topology: Topology, state: State) -> tuple[Hazard, ...]:

@@ -8,6 +8,7 @@ from shardwright.model.plan import Configure, Failover, ForceFullResync, Phase, 
 from shardwright.model.price import PhasePrice, Price
 from shardwright.modes.replication.rates import COPIED_BYTES, START
 from shardwright.modes.replication.resync import Resync, backlog_advice, resync
+from shardwright.modes.replication.stranded_replicas import format_advice
 from shardwright.modes.sentinel.state import State
 
 PHASE = 3.0
@@ -18,7 +19,7 @@ PREFERENCE = 6.0
 
 def price(made: Plan, state: State) -> Price:
     """The price of a plan. `state` is the one that the plan was made on."""
-    advice = tuple(backlog_advice(_resyncs(made.steps, state)))
+    advice = (*backlog_advice(_resyncs(made.steps, state)), *format_advice(state.servers))
     return Price(tuple(_phase(phase, state) for phase in made.phases), advice=advice)
 
 

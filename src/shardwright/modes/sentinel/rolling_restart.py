@@ -57,8 +57,9 @@ def rolling_restart(topology: Topology, state: State, primary: Seat) -> tuple[tu
         return tuple(phases), tuple(_unwatched_hazards(primary, state))
     asked = topology.asked_primary
     if asked is None and not leading.in_primary_zone and primary_zone(topology):
-        newer = newer_members(topology.nodes, state.servers, todo)
-        if heirs := [seat for seat in in_primary_zone(topology.nodes) if seat not in newer]:
+        newer = newer_members(topology.nodes, state.servers, state.upgraded)
+        heirs = [seat for seat in in_primary_zone(topology.nodes) if seat not in newer]
+        if heirs and state.stranded.keys() <= state.upgraded:
             asked = next_primary(topology, state, leading, todo, among=heirs)
     if asked is not None and asked != leading:
         phases += switchover_phases(topology, state, leading, asked)
@@ -101,6 +102,7 @@ def restart_phase(seat: Seat, state: State, *, rewrite: bool = False) -> Phase:
 
 def _write_pauses(topology: Topology, state: State, restarted: Sequence[Seat]) -> Iterator[Hazard]:
     """The hazard that the primary rejects writes during a restart, if `min-replicas-to-write` needs all replicas."""
+    restarted = [seat for seat in restarted if seat not in state.stranded]  # the primary lacks these already
     if not restarted or replicas_to_write(dict(topology.settings)) < len(topology.nodes) - 1:
         return
     views = {seat: [view for other, view in state.servers.items() if other != seat] for seat in restarted}

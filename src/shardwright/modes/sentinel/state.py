@@ -5,7 +5,7 @@ Servers know each other only by address, so an address, ``(IP, port)``, is the o
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Collection, Mapping
 from dataclasses import dataclass, field
 
 from shardwright.model.endpoint import host_port
@@ -13,6 +13,7 @@ from shardwright.model.seat import Seat
 from shardwright.model.server_modules import ModuleState
 from shardwright.model.wire import Silence
 from shardwright.modes.replication.held_servers import is_held, is_unsynced
+from shardwright.modes.replication.stranded_replicas import stranded_replicas
 from shardwright.modes.sentinel.topology import ANNOUNCED_IP, PRIORITY, Topology
 from shardwright.server.load import ServerLoad
 
@@ -194,6 +195,7 @@ class State:
         unmanaged: servers and Sentinels that no deploy has started. If they are `outdated`, they are taken over.
         storage_losses: servers that would come back from a restart without their data files, and why.
         own_settings: the settings that each server should have beside those of all.
+        same_program: servers that are known to keep their program at a restart.
     """
 
     servers: Mapping[Seat, ServerView]
@@ -208,6 +210,23 @@ class State:
     unmanaged: frozenset[Seat] = frozenset()
     storage_losses: Mapping[Seat, str] = field(default_factory=dict)
     own_settings: Mapping[Seat, Mapping[str, str]] = field(default_factory=dict)
+    same_program: frozenset[Seat] = frozenset()
+
+    @property
+    def upgraded(self) -> set[Seat]:
+        """The outdated servers that may come back with another engine."""
+        return self.outdated.keys() - self.same_program
+
+    @property
+    def followed(self) -> dict[Seat, Seat]:
+        """The server that each replica follows, with or without a link."""
+        seats = {view.at: seat for seat, view in self.servers.items()}
+        return {seat: seats[view.primary] for seat, view in self.servers.items() if view.primary in seats}
+
+    @property
+    def stranded(self) -> dict[Seat, Seat]:
+        """The replicas that have no link and can't read the snapshots of their primaries, with these."""
+        return stranded_replicas(self.followed, self.servers)
 
     @property
     def links(self) -> dict[Seat, Seat]:
@@ -256,14 +275,14 @@ class State:
         return str(self.at(address) or host_port(*address))
 
 
-def incomplete(topology: Topology, state: State) -> str:
+def incomplete(topology: Topology, state: State, excused: Collection[Seat] = ()) -> str:
     """Why the deployment is not complete yet: not all servers and Sentinels answer and know each other.
 
-    Empty if it is.
+    Empty if it is. The `excused` replicas need no link.
     """
     for seat, silence in state.silences.items():
         return f"{seat}: {silence.detail}"
-    if lacking := unlinked(state):
+    if lacking := unlinked(state, excused):
         return lacking
     others, replicas = len(state.watches) - 1, len(topology.nodes) - 1  # idle Sentinels are unknown to the others
     for seat, watch in state.watches.items():
@@ -329,10 +348,10 @@ def unreleased(state: State) -> str:
     return ""
 
 
-def unlinked(state: State) -> str:
-    """The first replica without a full copy, as text; empty if there is none."""
+def unlinked(state: State, excused: Collection[Seat] = ()) -> str:
+    """The first replica without a full copy that is not `excused`, as text; empty if there is none."""
     for seat, server in state.servers.items():
-        if server.primary is not None and not seat.leaving and not server.primary_link_up:
+        if server.primary is not None and not seat.leaving and not server.primary_link_up and seat not in excused:
             return f"{seat} has no whole copy of {state.called(server.primary)} yet"
     return ""
 

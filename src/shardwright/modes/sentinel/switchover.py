@@ -13,6 +13,7 @@ from shardwright.model.plan import Configure, Failover, Phase, Until
 from shardwright.model.seat import Seat
 from shardwright.model.sentinel_steps import EndFailover
 from shardwright.modes.replication.hand_over import Candidate, successor
+from shardwright.modes.replication.older_replicas import engine_ranks
 from shardwright.modes.sentinel.state import State
 from shardwright.modes.sentinel.topology import PRIORITY, Topology
 from shardwright.server.temporary_settings import PREFERRED_REPLICA
@@ -44,10 +45,11 @@ def next_primary(
     if topology.asked_primary in replicas:
         return topology.asked_primary
     preferred = [seat for seat, view in replicas.items() if view.settings.get(PRIORITY) == PREFERRED]
-    best = successor(
+    candidates = (
         Candidate(seat) if seat in restarted else Candidate.of(seat, replicas[seat], state.servers[primary])
         for seat in preferred or replicas
     )
+    best = successor(candidates, engine_ranks(primary, topology.nodes, state.servers, state.upgraded))
     assert best is not None, "Sentinels watch at least one replica"
     return best.seat
 

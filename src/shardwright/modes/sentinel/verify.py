@@ -18,6 +18,7 @@ from shardwright.model.wording import count
 from shardwright.modes.replication.down_members import missing_names
 from shardwright.modes.replication.resync_loop import link_hint, loop_findings
 from shardwright.modes.replication.silence_remedies import remedy
+from shardwright.modes.replication.stranded_replicas import stranded_findings, upgrade_hint
 from shardwright.modes.replication.unsaved_copies import unsaved_findings
 from shardwright.modes.replication.zones import TWO_SITES, outside_findings, primary_zone
 from shardwright.modes.sentinel.domain_losses import domain_losses
@@ -40,6 +41,7 @@ def verify(topology: Topology, state: State, extra_findings: Iterable[Finding] =
     """
     found = [
         *_silent(state),
+        *stranded_findings(state.stranded, state.servers),
         *(standalone_findings(topology, state) if topology.standalone else _with_sentinels(topology, state)),
         *running(topology, state.servers),
         *failing_disks(state.servers),
@@ -190,6 +192,8 @@ def _roles(topology: Topology, state: State) -> Iterator[Finding]:
             lost = True
             text = f"{seat} has no link to its primary {named}, or has not finished its full sync"
             hint = link_hint(seat, state.servers[named], state.replicas_of(named))
+            if seat in state.stranded:
+                hint = upgrade_hint(state.stranded, state.servers[named])
             yield Finding("replica-link-down", Severity.ERROR, str(seat), text, hint)
     if not lost and len(state.servers) == len(topology.nodes):
         replicas = count(len(topology.nodes) - 1, "replica follows", "replicas follow")

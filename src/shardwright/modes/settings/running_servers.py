@@ -17,11 +17,11 @@ from shardwright.model.wording import count, listed
 from shardwright.modes.replication.held_servers import is_held, is_unsynced, without_hold
 from shardwright.modes.replication.observed_server import ObservedServer
 from shardwright.modes.replication.primary_findings import FENCE_HINT
+from shardwright.modes.replication.stranded_replicas import format_warning
 from shardwright.modes.settings.leftovers import leftovers
 from shardwright.modes.settings.wanted import Wanted
 from shardwright.server.limits import MAXCLIENTS, disk_hint
 from shardwright.server.modules import missing_modules, module_differences
-from shardwright.server.running_settings import ServerFacts
 from shardwright.server.settings_diff import differing_settings, is_live
 from shardwright.server.temporary_settings import COPY_ON_REQUEST, FENCE, FENCED, NO_CLIENT_LIMIT, STOPPING
 
@@ -68,7 +68,7 @@ def failing_disks(servers: Mapping[Seat, ObservedServer]) -> Iterator[Finding]:
             yield Finding("persistence-failing", Severity.ERROR, str(seat), text, disk_hint(server.failing))
 
 
-def _versions(wanted: Wanted, servers: Mapping[Seat, ServerFacts]) -> Iterator[Finding]:
+def _versions(wanted: Wanted, servers: Mapping[Seat, ObservedServer]) -> Iterator[Finding]:
     versions = VersionRange.parse(wanted.versions)
     for seat, server in servers.items():
         if server.product != wanted.product:
@@ -86,9 +86,11 @@ def _versions(wanted: Wanted, servers: Mapping[Seat, ServerFacts]) -> Iterator[F
     found = sorted({(server.product, server.version) for server in servers.values()})
     if len(found) > 1:
         text = ", ".join(f"{product} {version}" for product, version in found)
-        yield Finding(
-            "versions-mixed", Severity.WARNING, wanted.name, f"the servers run {text}", "upgrade the older ones"
-        )
+        hint = "upgrade the older ones"
+        if warning := format_warning(servers):
+            danger, hint = warning
+            text += f"; {danger}"
+        yield Finding("versions-mixed", Severity.WARNING, wanted.name, f"the servers run {text}", hint)
 
 
 def _advised(wanted: Wanted, product: str, text: str) -> Iterator[Finding]:

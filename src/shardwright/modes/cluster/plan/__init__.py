@@ -44,7 +44,7 @@ from shardwright.modes.cluster.plan.refusals import (
     refuse_unsafe_state,
     still_settling,
 )
-from shardwright.modes.cluster.plan.release import release_phases, with_feeding
+from shardwright.modes.cluster.plan.release import release_phases, with_feeding, without_stranded_holds
 from shardwright.modes.cluster.plan.remove_spares import remove_spares_phase
 from shardwright.modes.cluster.plan.reset import after_resets, reset_phase
 from shardwright.modes.cluster.plan.reshard import reshard_phase, wait_for_agreement_phase
@@ -58,7 +58,7 @@ from shardwright.modes.cluster.state import ClusterState
 from shardwright.modes.cluster.survivors import after_promotions
 from shardwright.modes.cluster.topology import Topology
 from shardwright.modes.replication.consent import require_consent
-from shardwright.modes.replication.older_replicas import refuse_older_replicas
+from shardwright.modes.replication.older_replicas import refuse_older_replicas, refuse_stranding
 from shardwright.modes.replication.takeover import takeover_hazards
 from shardwright.modes.settings.setting_hazards import setting_hazards
 
@@ -94,12 +94,13 @@ def plan(topology: Topology, state: ClusterState) -> Plan:
     if resets is not None:
         later = plan(topology, after_resets(state, [step.node for step in resets.steps]))
         return Plan((resets, *later.phases), tuple(dict.fromkeys((*vanished, *hazards, *later.hazards))), print_of)
-    state = remaining
+    state = without_stranded_holds(topology, remaining)
     phases, hazards = _phases(topology, state)
     made = Plan(tuple(p for p in (giving_up, *phases) if p is not None), (*vanished, *lost, *hazards), print_of)
     refuse_failing_disks(topology, state, made)
     refuse_replicas_without_keys(state, made)
     refuse_older_replicas(made.steps, state.views, state.outdated)
+    refuse_stranding(made.steps, state.followed, state.views, state.upgraded)
     return made
 
 

@@ -32,12 +32,15 @@ from shardwright.modes.replication.zones import in_primary_zone
 
 def failover_phases(topology: Topology, state: ClusterState, rolled: RollingRestart) -> tuple[Phase, ...]:
     """The failovers that the module describes; empty if none is needed or possible."""
+    upgraded = state.upgraded
+    if state.stranded.keys() - upgraded:
+        return ()  # the cluster will not be whole
     leading = rolled.leading
     able, views = {}, state.views
     for shard in topology.shards:
         primary = leading[shard.name]
         ready = shard.members if rolled.phases else _ready_replicas(shard, state, primary)
-        newer = newer_members(shard.members, views, state.outdated)
+        newer = newer_members(shard.members, views, upgraded)
         able[shard.name] = [seat for seat in ready if seat != primary and seat not in newer]
     steps, leading = [], dict(leading)
     for choose in (even_failovers,) if topology.even_primaries else (_failovers_into_zone, failovers_for_majority):

@@ -11,10 +11,11 @@ from dataclasses import replace
 
 from shardwright.model.plan import Configure, Phase, Replicate, Until, steps_of
 from shardwright.model.seat import Seat
+from shardwright.model.servers import settings_on
 from shardwright.modes.cluster.plan.slot_owners import Assignment
 from shardwright.modes.cluster.state import ClusterState, NodeState
 from shardwright.modes.cluster.topology import Topology
-from shardwright.modes.replication.held_servers import COPY_DELAY, is_held
+from shardwright.modes.replication.held_servers import COPY_DELAY, as_if_released, is_held
 from shardwright.server.temporary_settings import COPY_AT_ONCE, COPY_ON_REQUEST
 
 
@@ -49,6 +50,16 @@ def with_feeding(phase: Phase, topology: Topology, state: ClusterState, held: Co
     joining = [step.node for step in phase.steps if isinstance(step, Replicate) and step.node in held]
     steps = [COPY_ON_REQUEST.step(seat) for seat in joining if _may_feed_later(topology, state.nodes[seat])]
     return replace(phase, steps=(*phase.steps, *steps))
+
+
+def without_stranded_holds(topology: Topology, state: ClusterState) -> ClusterState:
+    """The state in which stranded replicas are `as_if_released`."""
+    nodes = dict(state.nodes)
+    for seat in state.stranded:
+        view = nodes[seat].view
+        settings = as_if_released(view.settings, settings_on(topology, seat.host))
+        nodes[seat] = replace(nodes[seat], view=replace(view, settings=settings))
+    return replace(state, nodes=nodes)
 
 
 def _may_feed_later(topology: Topology, node: NodeState) -> bool:

@@ -27,6 +27,7 @@ from shardwright.modes.cluster.state import ClusterState, NodeState
 from shardwright.modes.cluster.topology import Shard, Topology
 from shardwright.modes.replication.downtime import LEAVE_RUNNING, hazards_without_successor, write_pause_hazard
 from shardwright.modes.replication.hand_over import Candidate, successor
+from shardwright.modes.replication.older_replicas import engine_ranks
 from shardwright.modes.replication.roll import START_LIMIT, RollingShard, may_have_damaged_aof, restart_limit, roll
 from shardwright.modes.replication.sync_memory import require_sync_memory
 from shardwright.modes.replication.takeover import may_have_foreign_commands
@@ -60,7 +61,7 @@ def rolling_restart(topology: Topology, state: ClusterState, assignment: Assignm
     _require_memory(shards, state, outdated)
     unlinked = {seat for seat in topology.nodes if _lags(state.nodes[seat])}
     phases: list[Phase] = []
-    if not state.agreed or unlinked.difference(outdated):
+    if not state.agreed or unlinked.difference(outdated, state.stranded):
         phases.append(Phase("wait for all nodes", (), Until.READY, _limit(state, topology.nodes)))
     for turn in roll(shards, outdated, unlinked=unlinked, domain=lambda seat: seat.host, alone=state.unmanaged):
         if isinstance(turn, Failover):
@@ -71,7 +72,7 @@ def rolling_restart(topology: Topology, state: ClusterState, assignment: Assignm
             phases.append(Phase(steps[0].verb, steps, Until.RESTARTED, _limit(state, turn)))
     singles = [shard.primary for shard in shards if shard.successor is None and shard.primary in outdated]
     hazards = [hazard for seat in singles for hazard in _hazards_without_replica(seat, state)]
-    hazards += write_pause_hazards(topology, state, outdated)
+    hazards += write_pause_hazards(topology, state, outdated - state.stranded.keys())
     return RollingRestart(tuple(phases), tuple(hazards), leading)
 
 
@@ -109,11 +110,13 @@ def _lags(node: NodeState) -> bool:
 def _rolling_shard(shard: Shard, primary: Seat, state: ClusterState, outdated: Collection[Seat]) -> RollingShard:
     """Outdated replicas restart before the failover, so their present flaws do not count."""
     primary_view = state.nodes[primary].view
-    best = successor(
+    candidates = (
         Candidate(seat) if seat in outdated else Candidate.of(seat, state.nodes[seat].view, primary_view)
         for seat in shard.members
         if seat != primary
     )
+    views = {seat: state.nodes[seat].view for seat in shard.members}
+    best = successor(candidates, engine_ranks(primary, shard.members, views, state.upgraded))
     return RollingShard(shard.members, primary, best.seat if best is not None else None)
 
 

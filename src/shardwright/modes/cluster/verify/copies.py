@@ -13,6 +13,7 @@ from shardwright.modes.cluster.topology import Shard, Topology
 from shardwright.modes.replication.recopy import recopy_hint
 from shardwright.modes.replication.resync_loop import link_hint, loop_findings
 from shardwright.modes.replication.silence_remedies import remedies, remedy
+from shardwright.modes.replication.stranded_replicas import can_copy, stranded_findings, upgrade_hint
 
 LAG_LIMIT = 10 * 1024 * 1024
 """Bytes that a replica may lag behind.
@@ -27,6 +28,7 @@ _Problem = tuple[str, str, str]
 def copies(topology: Topology, state: ClusterState) -> Iterator[Finding]:
     """Report shards without a primary, misplaced members, broken links, and replicas that lag or lack keys."""
     problems = [finding for shard in topology.shards for finding in _shard(shard, state)]
+    yield from stranded_findings(state.stranded, state.views)
     yield from problems
     if not problems:
         count = sum(len(shard.members) - 1 for shard in topology.shards)
@@ -65,6 +67,8 @@ def _problem(replica: NodeState, primary: NodeState, state: ClusterState) -> _Pr
         return "replica-misplaced", f"is not a replica of {primary.seat}", "run the deploy again"
     if not view.primary_link_up:
         hint = link_hint(replica.seat, primary.view, state.replicas_of(primary))
+        if not can_copy(view, primary.view):
+            hint = upgrade_hint(state.stranded, primary.view)
         return "replica-link-down", f"has lost the link to its primary {primary.seat}", hint
     hint = f"wait; if it persists, see its log and the network; then: shardwright verify {ENVIRONMENT}"
     if view.syncing:

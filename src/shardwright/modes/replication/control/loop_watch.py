@@ -1,13 +1,14 @@
-"""Ends a wait for replicas early if their full copies are broken off again and again. Read-only."""
+"""Ends a wait for replicas early if their full copies are broken off again and again, or unreadable. Read-only."""
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Callable, Collection, Mapping
 
 from shardwright.model.seat import Seat
 from shardwright.model.wire import Silence
 from shardwright.modes.replication.observed_server import ObservedServer
 from shardwright.modes.replication.resync_loop import loop_since
+from shardwright.modes.replication.stranded_replicas import RELINK_LIMIT, format_warning
 from shardwright.ports import Clock, Transport
 from shardwright.server.load import ServerLoad
 from shardwright.server.replies import parse_fields
@@ -36,3 +37,20 @@ class LoopWatch:
             if not isinstance(answer, Silence) and isinstance(answer[0], bytes)
         }
         return bool(loop_since(self._before, loads))
+
+
+class StrandedWatch:
+    """Notices that a wait is only for stranded replicas. `read` finds them; it is called only if formats differ."""
+
+    def __init__(
+        self, before: Mapping[Seat, ObservedServer], read: Callable[[], Collection[Seat]], clock: Clock
+    ) -> None:
+        self._is_mixed = format_warning(before) is not None
+        self._read, self._clock = read, clock
+        self._since = clock.now()
+
+    def is_futile(self, awaited: Collection[Seat]) -> bool:
+        """Whether all `awaited` servers have been stranded for longer than a partial sync takes."""
+        if not self._is_mixed or not awaited or not set(awaited).issubset(self._read()):
+            self._since = self._clock.now()
+        return self._clock.now() - self._since > RELINK_LIMIT

@@ -69,7 +69,7 @@ def restart_error(
 
     These are servers that were restarted, that were the first to get new settings, or else that have stopped.
     """
-    if error.code == "copies-repeat":  # the server runs, and the cause is on its primary
+    if error.code in ("copies-repeat", "engine-older"):  # the server runs, and the cause is known
         return error
     tried = phase.until is Until.TESTED
     away = {step.node: None for step in phase.steps if step.node in unmet and (tried or isinstance(step, Restart))}

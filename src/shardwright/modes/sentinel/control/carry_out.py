@@ -29,12 +29,13 @@ from shardwright.modes.replication.control.server_work import ServerWork
 from shardwright.modes.replication.control.stopped_servers import DOWN_LIMIT
 from shardwright.modes.replication.nat import NAT_HINT
 from shardwright.modes.replication.resync_loop import loop_cause
+from shardwright.modes.replication.stranded_replicas import RELINK_LIMIT, stranded_cause
 from shardwright.modes.run_context import RunContext
 from shardwright.modes.sentinel.commands import commands
 from shardwright.modes.sentinel.control.fail_over import send_failover
 from shardwright.modes.sentinel.control.observe import TIMEOUT, observe
 from shardwright.modes.sentinel.forget_lost import UNLINK_LIMIT, still_linked, strangers
-from shardwright.modes.sentinel.phase_ends import awaited, unmet
+from shardwright.modes.sentinel.phase_ends import awaited, excused_replicas, unmet
 from shardwright.modes.sentinel.sentinel_users import sent_login
 from shardwright.modes.sentinel.state import State, unlinked
 from shardwright.modes.sentinel.topology import PRIORITY, Topology
@@ -89,7 +90,7 @@ class PhaseRunner:
         if restarts and observe(self.topology, self.context.transport).primary != before.primary:
             return "the primary has changed"
         linked = any(step.node in before.servers and before.servers[step.node].primary_link_up for step in restarts)
-        if linked and unlinked(before):  # the primary may need this replica to accept writes
+        if linked and unlinked(before, before.stranded):  # the primary may need this replica to accept writes
             self._await_end(replace(phase, steps=()), before, progress)
             return ""
         if phase.until is Until.FORGOTTEN:
@@ -166,10 +167,10 @@ class PhaseRunner:
             raise timed_out(progress.name, UNLINK_LIMIT, detail, hint)
 
     def _await_end(self, phase: Phase, before: State, progress: PhaseProgress) -> None:
-        """Wait until the phase took effect. Give up early if a process stays down, or copies repeat."""
+        """Wait until the phase took effect. Give up early if a process stays down, or copies can't end."""
         clock = self.context.clock
         trial = SettingsTrial(phase, before.servers, clock)
-        all_ran = clock.now()
+        all_ran = none_stranded = clock.now()
         work = ServerWork(self.context.transport, self.topology.nodes)
         wait = Wait(clock, phase.limit, 0.1, 0.3, progress.progress, progress.name, work)
         for waited in wait:
@@ -180,14 +181,19 @@ class PhaseRunner:
             if phase.until is Until.TESTED and not state.silences:
                 lacking = trial.lacks(state.servers, lacking)
             detail = next((f"{seat} {lack}" for seat, lack in lacking.items()), "")
+            excused = excused_replicas(phase, before, state)
+            if state.stranded.keys() <= excused or not self.whole:
+                none_stranded = clock.now()
             if not detail and self.whole:
-                detail = awaited(phase, self.topology, state)
+                detail = awaited(phase, self.topology, state, excused)
             if not detail:
                 return
             if clock.now() - all_ran > DOWN_LIMIT:
                 phase = replace(phase, limit=DOWN_LIMIT)
                 break
-            if unlinked(state) and loop_cause(before.servers, state.servers):
+            # The syncs of a stranded replica would look like a loop of the others.
+            loops = unlinked(state) and not state.stranded and loop_cause(before.servers, state.servers)
+            if loops or clock.now() - none_stranded > RELINK_LIMIT:
                 phase = replace(phase, limit=waited)
                 break
             wait.tell(detail)
@@ -200,7 +206,13 @@ class PhaseRunner:
     ) -> ApplyError:
         supervisor = self.context.supervisor
         error = timed_out(phase.name, phase.limit, detail, LOOK_CLOSER)
-        if found := disk_cause(state.servers, supervisor) or loop_cause(before.servers, state.servers, least=1):
+        unexcused = state.servers.keys() - excused_replicas(phase, before, state)
+        found = (
+            stranded_cause(state.stranded, state.servers, unexcused)
+            or disk_cause(state.servers, supervisor)
+            or loop_cause(before.servers, state.servers, least=1)
+        )
+        if found:
             code, cause, hint = found
             error = ApplyError(code, f"{error.message}\nlikely cause: {cause}", hint=hint)
         if supervisor is None:

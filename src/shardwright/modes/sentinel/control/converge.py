@@ -27,6 +27,7 @@ from shardwright.modes.replication.control.copy_buffers import with_buffer_hazar
 from shardwright.modes.replication.control.server_work import ServerWork
 from shardwright.modes.replication.held_servers import RELEASE_LIMIT, still_held
 from shardwright.modes.replication.stale_plan import refuse_unreviewed
+from shardwright.modes.replication.stranded_replicas import RELINK_LIMIT
 from shardwright.modes.run_context import RunContext
 from shardwright.modes.sentinel.choose_primary import left_to_sentinels
 from shardwright.modes.sentinel.control.carry_out import PhaseRunner
@@ -219,12 +220,16 @@ def await_contact(phase: str, copying: float, topology: Topology, context: RunCo
             is_at_work = silence.reason == "loading" or (silence.reason == "timed-out" and silence.seat in receivers)
             return f"{silence.seat}: {silence.detail}" if is_at_work else "", copying
         receivers.update(seat for seat, view in state.servers.items() if view.syncing)
-        return loading(state) or unlinked(state), copying
+        return loading(state) or unlinked(state, state.stranded), copying
 
     receivers: set[Seat] = set()
-    _wait(phase, uncopied, topology, context, lambda _: topology.nodes)
+    state, _ = _wait(phase, uncopied, topology, context, lambda _: topology.nodes)
+    if state.stranded:
+        _wait(phase, lambda state: (unlinked(state), RELINK_LIMIT), topology, context)
     _wait(phase, lambda state: (still_held(state.staying), RELEASE_LIMIT), topology, context)
-    return _wait(phase, lambda state: (incomplete(topology, state), CONTACT_LIMIT), topology, context)[0]
+    return _wait(phase, lambda state: (incomplete(topology, state, state.stranded), CONTACT_LIMIT), topology, context)[
+        0
+    ]
 
 
 def await_whole(phase: str, limit: float, topology: Topology, context: RunContext) -> str:

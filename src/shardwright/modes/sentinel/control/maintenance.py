@@ -43,13 +43,13 @@ class SentinelMaintenance:
         self._state = observe(self._topology, self._context.transport)
         return self._groups()
 
-    def settle(self, excused: str = "") -> list[Group]:  # noqa: ARG002 - Sentinels fail over only if all are linked
+    def settle(self, excused: str = "") -> list[Group]:
         """See `Maintenance.settle`. It also restores the priority that an interrupted failover has left."""
         topology = self._topology
         self._state = await_settled(topology, self._context)
-        if incomplete(topology, self._state):
+        if incomplete(topology, self._state, self._state.stranded):
             largest = max((view.memory for view in self._state.servers.values()), default=0)
-            self._carry_out(Phase("wait for all nodes", (), Until.READY, restart_limit(largest)))
+            self._carry_out(Phase("wait for all nodes", (), Until.READY, restart_limit(largest)), excused)
         usual = dict(topology.settings)[PRIORITY]
         preferred = [seat for seat, view in self._state.servers.items() if view.settings.get(PRIORITY) == PREFERRED]
         if preferred and usual != PREFERRED:
@@ -67,7 +67,7 @@ class SentinelMaintenance:
         for phase in switchover_phases(self._topology, self._state, step.primary, step.node):
             if phase.until is Until.FAILED_OVER and self._state.primary != step.primary:
                 return
-            self._carry_out(phase)
+            self._carry_out(phase, step.primary.host)
 
     def plan_before_kill(self, failing: Collection[Seat]) -> Plan:
         """See `Maintenance.plan_before_kill`. The Sentinels may be first: a primary that refuses writes refuses PING."""
@@ -106,8 +106,9 @@ class SentinelMaintenance:
         heirs = in_primary_zone(safe_successors(group))
         return [Failover(heirs[0], group.primary.seat)] if heirs and not group.primary.seat.in_primary_zone else []
 
-    def _carry_out(self, phase: Phase) -> None:
-        self._runner.carry_out(phase, self._state)
+    def _carry_out(self, phase: Phase, excused: str = "") -> None:
+        waiting = {seat: ("its host is next",) for seat in self._state.servers if seat.host == excused}
+        self._runner.carry_out(phase, replace(self._state, outdated=waiting))
         self._state = observe(self._topology, self._context.transport)
 
     def _groups(self) -> list[Group]:

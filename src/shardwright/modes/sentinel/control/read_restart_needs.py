@@ -46,7 +46,11 @@ class RestartNeeds(shared.RestartNeeds):
             if seat in self.starts and (reasons := self._reasons(topology, seat, view, self.starts[seat])):
                 outdated[seat] = reasons
         state = replace(
-            state, unmanaged=self.unmanaged, storage_losses=self.storage_losses, own_settings=self.own_settings
+            state,
+            unmanaged=self.unmanaged,
+            storage_losses=self.storage_losses,
+            own_settings=self.own_settings,
+            same_program=self.same_program,
         )
         return replace(state, outdated=outdated, refused=frozenset(self.refused), memory=self.memory)
 

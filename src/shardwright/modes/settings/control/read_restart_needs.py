@@ -80,6 +80,11 @@ class RestartNeeds:
         """The servers that no deploy had started when their hosts were checked."""
         return frozenset(seat for seat, start in self.starts.items() if start.old_runner)
 
+    @property
+    def same_program(self) -> frozenset[Seat]:
+        """The servers that a restart would give the program that they run."""
+        return frozenset(seat for seat, start in self.starts.items() if not start.replaced and not start.old_runner)
+
     def only(self, nodes: Collection[str]) -> Self:
         """Limit this to `nodes`, given as text. All other servers count as up to date."""
         return replace(self, starts={e: start for e, start in self.starts.items() if str(e) in nodes})

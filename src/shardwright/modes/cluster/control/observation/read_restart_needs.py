@@ -29,7 +29,11 @@ class RestartNeeds(shared.RestartNeeds):
         }
         outdated, refused = self.outdated(topology, views), frozenset(self.refused)
         state = replace(
-            state, unmanaged=self.unmanaged, storage_losses=self.storage_losses, own_settings=self.own_settings
+            state,
+            unmanaged=self.unmanaged,
+            storage_losses=self.storage_losses,
+            own_settings=self.own_settings,
+            same_program=self.same_program,
         )
         return replace(state, outdated=outdated, announce=announce, refused=refused, memory=self.memory)
 

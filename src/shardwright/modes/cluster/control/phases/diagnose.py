@@ -3,8 +3,8 @@
 It looks at the cluster again, and tests the bus ports.
 
 Causes are checked from the most certain to the least certain: a closed bus port, a wrong announced address, a wrong
-password, a failing or full disk, a resync loop. Only if none applies, the error says that the nodes disagree or were
-too slow.
+password, an older engine, a failing or full disk, a resync loop. Only if none applies, the error says that the nodes
+disagree or were too slow.
 """
 
 from __future__ import annotations
@@ -26,6 +26,7 @@ from shardwright.modes.replication.control.disk_cause import LOOK_CLOSER, disk_c
 from shardwright.modes.replication.nat import NAT_HINT
 from shardwright.modes.replication.resync_loop import loop_cause
 from shardwright.modes.replication.silence_remedies import remedy
+from shardwright.modes.replication.stranded_replicas import stranded_cause
 from shardwright.modes.security.control.read_users import read_users, with_other_password
 from shardwright.ports import BusProber, Supervisor, Transport, Unreachable
 
@@ -51,6 +52,7 @@ def unmet_error(
     state = read_state(topology, transport)
     code, cause, hint = (
         _connection_cause(state, transport, prober, login)
+        or stranded_cause(state.stranded, state.views, unmet)
         or disk_cause(state.views, supervisor)
         or loop_cause((before or state).views, state.views, least=1)
         or _vague_cause(state, work)

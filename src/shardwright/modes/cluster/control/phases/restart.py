@@ -52,7 +52,7 @@ class RestartWait:
         self._before = before
         self._restarted = {step.node for step in phase.steps if isinstance(step, Restart)}
         self._led = {step.node for step in phase.steps if isinstance(step, Failover)}
-        self._excused = set(before.outdated) - self._restarted
+        self._excused = {*before.outdated, *before.stranded} - self._restarted
         self._offsets: dict[Seat, int] = {}
 
     def failovers_done(self, state: ClusterState) -> bool:

@@ -46,7 +46,7 @@ from shardwright.modes.cluster.plan.open_slots import misses_owner
 from shardwright.modes.cluster.replication_histories import awaits_other_history, would_resync_partially
 from shardwright.modes.cluster.state import ClusterState, NodeState
 from shardwright.modes.cluster.topology import Topology
-from shardwright.modes.replication.control.loop_watch import LoopWatch
+from shardwright.modes.replication.control.loop_watch import LoopWatch, StrandedWatch
 from shardwright.modes.replication.control.server_work import ServerWork
 from shardwright.modes.replication.control.stopped_servers import Downtime
 from shardwright.modes.replication.held_servers import COPY_DELAY, is_held
@@ -106,7 +106,11 @@ class PhaseWait:
         returning = RestartWait(self._topology, phase, before)
         trial = SettingsTrial(phase, before.views, self._clock)
         downtime = Downtime(self._transport, self._clock)
-        loops = LoopWatch(before.views, self._transport, self._clock)
+        # The syncs of a stranded replica would look like a loop of the others.
+        stranding = set(before.stranded.values())
+        watched = {seat: view for seat, view in before.views.items() if seat not in stranding}
+        stranded = StrandedWatch(before.views, self._read_stranded, self._clock)
+        loops = LoopWatch(watched, self._transport, self._clock)
         copies = phase.until in (Until.REPLICATING, Until.WHOLE)
         try:
             for _ in wait:
@@ -119,6 +123,8 @@ class PhaseWait:
                     break
                 if (copies or phase.until in (Until.RESTARTED, Until.READY)) and loops.sees_loop():
                     break
+                if stranded.is_futile(unmet):
+                    break
                 self._tell(wait, unmet)
                 work.seats = self._with_their_shards(unmet)
                 wait.pause = min(max(SHORTEST, REST * len(unmet)), LONGEST)
@@ -126,6 +132,9 @@ class PhaseWait:
             return WaitResult(state, unmet, wait.with_work(""))
         finally:
             self._repair(phase, before, joining.plan_restore_phase())
+
+    def _read_stranded(self) -> Mapping[Seat, Seat]:
+        return read_state(self._topology, self._transport).stranded
 
     def _repair(self, phase: Phase, before: ClusterState, repair: Phase | None) -> None:
         """Send a repair, which helps the servers finish. Refused steps are reported, but the wait continues."""
