@@ -1,10 +1,12 @@
 """Loopback over ssh, wildcards and sockets on a host with systemd. Judged by clients on the host, and beside it."""
 
 import socket
+from itertools import product
 
 import pytest
 import redis
 from tests.kit.hints.advice import advised
+from tests.kit.hosts.old_setups import install
 from tests.kit.projects.ansible_runs import Played
 from tests.kit.projects.environments import CANARY, client
 from tests.kit.waiting import wait_for
@@ -156,3 +158,54 @@ def test_a_further_address_is_awaited_and_behind_the_firewall(project):
     wait_for(lambda: f"does not have the address {second}" in project.shell("journalctl -o cat"), limit=60)
     project.shell(f"ip address add {second}/32 dev lo && systemctl start shardwright-app@6379")
     assert client(second, 6379).ping()
+
+
+@pytest.mark.parametrize(
+    ("mode", "count", "sentinels"),
+    [
+        ("mode: standalone", 1, ()),
+        ("shards: 3\nreplicas: 0\nspread: none", 3, ()),
+        ("mode: sentinel\nreplicas: 1\nspread: none", 2, (26379, 26380, 26381)),
+    ],
+    ids=["standalone", "cluster", "sentinel"],
+)
+def test_an_optional_address_that_comes_late_is_served(project, lab, mode, count, sentinels):
+    network, _, last = project.host.address.rpartition(".")
+    late = (f"{network}.{int(last) + 100}", "fd00:5::1")
+    ports = (*range(6379, 6379 + count), *sentinels)
+    bind = f"settings: {{bind: '-{late[0]} -{late[1]}'}}"
+    project.describe(mode, PASSWORD, bind, address=project.host.address, instances=count)
+
+    def add_addresses():
+        project.shell(f"ip address add {late[0]}/32 dev lo && ip address add {late[1]}/128 dev lo nodad")
+
+    def replies(*addresses):
+        command = ["runuser", "-u", "www-data", "--", "env", f"REDISCLI_AUTH={CANARY}", "redis-cli"]
+        found = set()
+        for address, port in product(addresses, ports):
+            done = project.host.exec([*command, "-h", address, "-p", str(port), "PING"], check=False)
+            found.add(done.stdout.strip() or done.stderr.split(": ")[-1].strip())
+        return found
+
+    # The host's owner forbids listening early, so only a restart helps.
+    install(project.host, "redis-tools")
+    project.shell(r"printf 'net.ipv%s.ip_nonlocal_bind = 0\n' 4 6 >/etc/sysctl.d/own.conf")
+    project.succeeds("deploy")
+    project.succeeds("cli", "set", "greeting", "hello")
+    add_addresses()
+    assert replies(*late) == {"Connection refused"}
+    for command in ("verify .", "drift . --hosts"):
+        failed = project.shardwright(*command.split())
+        assert failed.code == 1, failed
+        assert f"does not listen on {late[0]}" in " ".join(failed.out.split()), failed
+    project.succeeds("deploy", *CONSENT)
+    assert replies(*late) == {"PONG"}
+
+    project.shell("rm /etc/sysctl.d/own.conf")
+    lab.restart(project.host)
+    wait_for(lambda: replies(project.host.address) == {"PONG"}, limit=180)
+    add_addresses()
+    assert replies(*late) == {"PONG"}
+    project.succeeds("deploy")
+    project.succeeds("verify")
+    assert "hello" in project.succeeds("cli", "get", "greeting")

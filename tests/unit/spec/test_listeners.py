@@ -13,8 +13,8 @@ from shardwright.errors import SpecError
 from shardwright.model.endpoint import Endpoint
 from shardwright.model.seat import Seat
 from shardwright.platforms.hosts.firewall.wanted import needed_ports
-from shardwright.platforms.hosts.state.listeners import listener_refusals
-from shardwright.platforms.hosts.state.model import HostState
+from shardwright.platforms.hosts.state.listeners import listener_refusals, missing_listeners
+from shardwright.platforms.hosts.state.model import HostState, UnitState
 from shardwright.spec.model import ServiceManager
 
 BASE = {"name": "cache", "engine": "valkey", "mode": "standalone", "security": {"open": True}}
@@ -153,3 +153,46 @@ def test_a_host_is_refused_if_its_server_could_not_listen(facts, manager, codes)
     state = replace(HostState(own=("192.0.2.1", "127.0.0.1", "::1"), socket_group="exists"), **facts)
     errors = listener_refusals("h1", blueprint(deployment, ServiceManager(manager)), state)
     assert [error.code for error in errors] == codes
+
+
+@pytest.mark.parametrize(
+    ("bind", "families"),
+    [
+        ("127.0.0.1 -::1", []),
+        ("* -::*", []),
+        ("* -192.0.2.9", []),
+        ("192.0.2.9 -192.0.2.1", []),
+        ("-192.0.2.8 -192.0.2.9", ["ipv4"]),
+        ("* -2001:db8::9", ["ipv6"]),
+    ],
+)
+def test_the_kernel_is_changed_only_for_an_address_that_may_come_late(bind, families):
+    (file,) = (file for file in blueprint(environment({"bind": bind})).files if "/sysctl.d/" in file.path)
+    found = [line for line in file.content.splitlines() if "nonlocal" in line]
+    assert found == [f"net.{family}.ip_nonlocal_bind = 1" for family in families]
+
+
+@pytest.mark.parametrize(
+    ("own", "tentative", "served", "missing"),
+    [
+        (["192.0.2.9"], [], ["192.0.2.1"], ["192.0.2.9"]),
+        (["192.0.2.9"], [], ["192.0.2.1", "192.0.2.9"], []),
+        (["192.0.2.9"], [], ["0.0.0.0"], []),
+        (["192.0.2.9"], [], [], []),
+        ([], [], ["192.0.2.1"], []),
+        ([], [], ["192.0.2.1", "192.0.2.9"], []),
+        (["2001:db8::9"], [], ["192.0.2.1"], ["2001:db8::9"]),
+        (["2001:db8::9"], ["2001:db8::9"], ["192.0.2.1"], []),
+    ],
+)
+def test_an_optional_address_is_missed_only_if_a_restart_would_serve_it(own, tentative, served, missing):
+    host = blueprint(environment({"bind": "-::1 -192.0.2.9 -2001:db8::9"}))
+    (server,) = host.servers
+    state = HostState(
+        own=("192.0.2.1", *own),
+        tentative=tuple(tentative),
+        units=((server.service, UnitState("loaded", "active", "enabled", 7)),),
+        addresses=tuple(((6379, 7), address) for address in served),
+    )
+    reasons = [f"it does not listen on {address}, which its host has now" for address in missing]
+    assert [*missing_listeners(server, host, state)] == reasons

@@ -31,6 +31,11 @@ class Listener:
         name = word.removeprefix("-")
         return cls(ip_address(_NAMES.get(name.lower(), name)), optional=name != word)
 
+    @property
+    def may_come_late(self) -> bool:
+        """Whether a host may get it after its servers have started, as with the bridge of Docker."""
+        return self.optional and not self.ip.is_loopback and not self.ip.is_unspecified
+
     def __str__(self) -> str:
         return f"-{self.ip}" if self.optional else str(self.ip)
 

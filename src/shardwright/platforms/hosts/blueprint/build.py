@@ -33,6 +33,7 @@ from shardwright.platforms.hosts.firewall.wanted import rules_of
 from shardwright.platforms.hosts.seats import endpoints_of
 from shardwright.spec.inventory import is_ip
 from shardwright.spec.model import ClusterSpec, ServiceManager
+from shardwright.spec.model.listeners import Listener
 from shardwright.spec.model.mounts import NFS_OPTIONS, MountSpec
 
 _NETWORK = ("nfs", "nfs4", "cifs", "ceph", "glusterfs")
@@ -75,7 +76,8 @@ def blueprint(
     if not version and isinstance(engine.source, BundleSource):
         version = engine.source.version
     site = replace(site, selinux=selinux, user_namespaces=user_namespaces, version=version)
-    kernel = _kernel(spec, "madvise" if huge_pages else "never") if site.user else ()
+    listeners = spec.listeners.on(site.host.address) if is_ip(site.host.address) else ()
+    kernel = _kernel(spec, listeners, "madvise" if huge_pages else "never") if site.user else ()
     seats = {seat: at for seat, at in sorted(endpoints.items()) if seat.host == host}
     peers = {seat.name: (at.host, at.port) for seat, at in endpoints.items()}
     running = [
@@ -108,7 +110,7 @@ def blueprint(
         ca=site.paths.ca if certificates is not None else "",
         layout=site.layout,
         modules=spec.modules,
-        listeners=spec.listeners.on(site.host.address) if is_ip(site.host.address) else (),
+        listeners=listeners,
         socket_group=spec.setting("unixsocketgroup", ""),
         announce=site.host.announce,
         needs=needs,
@@ -264,14 +266,24 @@ def _owned_by_servers(top: object, cluster: object, site: HostValues) -> list[Di
     return [Directory(str(top), root, root, "0755"), Directory(str(cluster), root, site.user, shut)]
 
 
-def _kernel(spec: ClusterSpec, huge_pages: str) -> tuple[KernelSetting, ...]:
+def _kernel(spec: ClusterSpec, listeners: Sequence[Listener], huge_pages: str) -> tuple[KernelSetting, ...]:
     backlog = max(_BACKLOG_FLOOR, int(spec.setting("tcp-backlog", "511")))
     return (
         KernelSetting("vm.overcommit_memory", "/proc/sys/vm/overcommit_memory", "1"),
         KernelSetting("vm.swappiness", "/proc/sys/vm/swappiness", "1"),
         KernelSetting("net.core.somaxconn", "/proc/sys/net/core/somaxconn", str(backlog), at_least=True),
+        *_early_listening(listeners),
         KernelSetting("transparent_hugepage", "/sys/kernel/mm/transparent_hugepage/enabled", huge_pages),
     )
+
+
+def _early_listening(listeners: Sequence[Listener]) -> Iterator[KernelSetting]:
+    """Let servers listen on an address before the host has it. They try each one only at their start.
+
+    A start can't wait for an optional address instead: it may never come, or from a service that waits for the server.
+    """
+    for version in sorted({one.ip.version for one in listeners if one.may_come_late}):
+        yield KernelSetting(f"net.ipv{version}.ip_nonlocal_bind", f"/proc/sys/net/ipv{version}/ip_nonlocal_bind", "1")
 
 
 def _mount(mount: MountSpec, site: HostValues) -> Mount:

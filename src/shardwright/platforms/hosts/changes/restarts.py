@@ -33,7 +33,7 @@ from shardwright.platforms.hosts.changes.service_commands import RESTART_SECONDS
 from shardwright.platforms.hosts.state import host_questions
 from shardwright.platforms.hosts.state.data_directories import DELETED
 from shardwright.platforms.hosts.state.deployed_guard import has_current_guard
-from shardwright.platforms.hosts.state.listeners import has_other_addresses, lacks_socket, listener_refusals
+from shardwright.platforms.hosts.state.listeners import has_other_addresses, listener_refusals, missing_listeners
 from shardwright.platforms.hosts.state.memory_rooms import memory_rooms
 from shardwright.platforms.hosts.state.model import HostState
 from shardwright.platforms.hosts.state.named_paths import named_path_refusals
@@ -95,9 +95,8 @@ def _module_reasons(instance: Instance, content: str, state: HostState) -> Itera
 
 
 def _listener_reasons(instance: Instance, blueprint: Blueprint, state: HostState) -> Iterator[str]:
-    """Servers tell their addresses, but Sentinels don't. And no server notices that its socket is gone."""
-    if lacks_socket(instance, state):
-        yield f"its socket {instance.socket} is missing"
+    """Servers tell the `bind` of their start, but Sentinels don't."""
+    yield from missing_listeners(instance, blueprint, state)
     is_sentinel = instance not in blueprint.servers
     if is_sentinel and config_changed(instance, blueprint, state) and has_other_addresses(instance, blueprint, state):
         yield "its file has another bind"

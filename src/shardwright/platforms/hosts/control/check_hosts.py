@@ -5,18 +5,22 @@ A host that can't be inspected is not an error, because its servers are still ve
 
 from __future__ import annotations
 
+from collections.abc import Iterator
 from dataclasses import replace
 
 from shardwright.errors import ShardwrightError
 from shardwright.model.option_words import ENVIRONMENT
 from shardwright.model.report import Finding, Severity
 from shardwright.parallel import run_parallel
+from shardwright.platforms.hosts.blueprint.model import Blueprint
 from shardwright.platforms.hosts.changes.plan import binary_changed
 from shardwright.platforms.hosts.control.host_access import HostAccess, HostInspection
 from shardwright.platforms.hosts.script_errors import subject
 from shardwright.platforms.hosts.state import preflight
 from shardwright.platforms.hosts.state.data_directories import shared_directories
 from shardwright.platforms.hosts.state.host_findings import HostSummary
+from shardwright.platforms.hosts.state.listeners import missing_listeners
+from shardwright.platforms.hosts.state.model import HostState
 from shardwright.platforms.hosts.state.moved_names import moved_names
 from shardwright.platforms.hosts.state.running_instances import is_running
 from shardwright.platforms.hosts.storage.stale_mounts import stale_errors
@@ -52,6 +56,7 @@ def check_hosts(access: HostAccess) -> tuple[HostSummary, ...]:
             for i in blueprint.sidecars
             if not is_running(i, state, blueprint.manager)
         ]
+        faults += _listener_findings(blueprint, state)
         return replace(inspection.summary, faults=tuple(faults))
 
     inspections = [HostInspection(host) for host in access.spec.hosts]
@@ -60,3 +65,12 @@ def check_hosts(access: HostAccess) -> tuple[HostSummary, ...]:
         fault = Finding(moved.code, Severity.ERROR, "hosts", moved.message, moved.hint)
         first = replace(first, faults=(fault, *first.faults))
     return first, *others
+
+
+def _listener_findings(blueprint: Blueprint, state: HostState) -> Iterator[Finding]:
+    hint = f"shardwright deploy {ENVIRONMENT}  restarts it"
+    for instance in blueprint.instances:
+        if not is_running(instance, state, blueprint.manager):
+            continue
+        for reason in missing_listeners(instance, blueprint, state):
+            yield Finding("listener-missing", Severity.ERROR, instance.name, f"{instance.name}: {reason}", hint)

@@ -87,7 +87,10 @@ part_base() {
       if ($1 == "|--") a = $2
       if (/host LOCAL/ && !said[a]++) print "address\t" a
     }
-    while ((getline < "/proc/net/if_inet6") > 0) print "address\t" $1
+    while ((getline < "/proc/net/if_inet6") > 0) {
+      print "address\t" $1
+      if ($5 ~ /[4567c-f].$/) print "tentative\t" $1 # flag 40
+    }
   }'
   # shellcheck disable=SC3045  # dash and busybox know -H and -n
   say files "$(ulimit -H -n 2>/dev/null)"

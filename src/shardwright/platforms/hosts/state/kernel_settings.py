@@ -9,10 +9,13 @@ from shardwright.platforms.hosts.state.model import HostState
 
 USER_NAMESPACES = "/proc/sys/user/max_user_namespaces"
 HUGE_PAGES = "/sys/kernel/mm/transparent_hugepage/enabled"
+_LATE_ADDRESS = "a server does not listen on an optional address of bind that appears after its start"
 _RISKS = {
     "vm.overcommit_memory": "saves and full syncs to replicas can fail when memory is short",
     "vm.swappiness": "data that is swapped out stalls clients",
     "net.core.somaxconn": "connections can be dropped when many clients connect at once",
+    "net.ipv4.ip_nonlocal_bind": _LATE_ADDRESS,
+    "net.ipv6.ip_nonlocal_bind": _LATE_ADDRESS,
 }
 
 

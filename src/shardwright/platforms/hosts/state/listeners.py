@@ -13,7 +13,7 @@ from shardwright.platforms.hosts.blueprint.model import Blueprint, Instance
 from shardwright.platforms.hosts.state.model import HostState
 from shardwright.platforms.hosts.state.running_instances import server_process
 from shardwright.spec.model import ServiceManager
-from shardwright.spec.model.listeners import Listener
+from shardwright.spec.model.listeners import Listener, covers
 
 
 def listener_refusals(who: str, blueprint: Blueprint, state: HostState) -> Iterator[PlanError]:
@@ -33,14 +33,31 @@ def listener_refusals(who: str, blueprint: Blueprint, state: HostState) -> Itera
 
 def has_other_addresses(instance: Instance, blueprint: Blueprint, state: HostState) -> bool:
     """Whether a running process listens on other addresses than it would after a restart."""
-    holder = (instance.client_ports[0], server_process(instance, state, blueprint.manager))
-    current = {ip_address(address) for held, address in state.addresses if held == holder}
+    current = {one.ip for one in _current(instance, blueprint, state)}
     allowed = {one.ip for one in blueprint.listeners}
     needed = {one.ip for one in blueprint.listeners if not one.optional or _has(one, state)}
     return bool(current) and not needed <= current <= allowed
 
 
-def lacks_socket(instance: Instance, state: HostState) -> bool:
+def missing_listeners(instance: Instance, blueprint: Blueprint, state: HostState) -> Iterator[str]:
+    """Where a running process serves no client until it restarts, in words. Only its host can tell."""
+    if _lacks_socket(instance, state):
+        yield f"its socket {instance.socket} is missing"
+    current = _current(instance, blueprint, state)
+    if not current:  # its sockets were not seen
+        return
+    optional = [str(one.ip) for one in blueprint.listeners if one.optional]
+    usable = [address for address in optional if address in state.own and address not in state.tentative]
+    if unserved := [address for address in usable if not covers(current, address)]:
+        yield f"it does not listen on {', '.join(unserved)}, which its host has now"
+
+
+def _current(instance: Instance, blueprint: Blueprint, state: HostState) -> list[Listener]:
+    holder = (instance.client_ports[0], server_process(instance, state, blueprint.manager))
+    return [Listener(ip_address(address)) for held, address in state.addresses if held == holder]
+
+
+def _lacks_socket(instance: Instance, state: HostState) -> bool:
     """Whether the file of the process's socket is missing."""
     was_seen = not any(part.startswith("sockets") for part in state.silent)
     return was_seen and bool(instance.socket) and instance.socket not in dict(state.socket_files)

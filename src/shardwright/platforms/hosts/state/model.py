@@ -275,6 +275,7 @@ class HostState:
         outgoing: first and last of the ports that the kernel uses for outgoing connections; 0 if unknown.
         reserved: port ranges within `outgoing` that the kernel doesn't use.
         own: the host's addresses; empty if unknown.
+        tentative: those of them that IPv6 does not use yet, as on a bridge without a link.
         policy_leftover: whether an interrupted deploy has left its temporary policy-rc.d.
         drill: directory of a drill that has disconnected the host and not repaired it yet; empty if there is none.
         packages: which of the engine's packages are installed, with their versions.
@@ -363,6 +364,7 @@ class HostState:
     outgoing: tuple[int, int] = (0, 0)
     reserved: tuple[tuple[int, int], ...] = ()
     own: tuple[str, ...] = ()
+    tentative: tuple[str, ...] = ()
     policy_leftover: bool = False
     drill: str = ""
     packages: tuple[tuple[str, str], ...] = ()

@@ -215,7 +215,8 @@ class _Reader:
             files=_number(self.one("files")[0]),
             outgoing=(_number(outgoing[0]), _number(outgoing[1])),
             reserved=tuple((_number(a), _number(b or a)) for a, _, b in _ranges(outgoing[2])),
-            own=self._own(),
+            own=self._own("address"),
+            tentative=self._own("tentative"),
             policy_leftover=bool(self.all("policy-leftover")),
             drill=self.one("drill")[0],
             packages=tuple((r[0], r[1]) for r in self.all("package")),
@@ -230,9 +231,9 @@ class _Reader:
             silent=tuple(f"{r[0]} ({r[1]})" for r in self.all("silent")),
         )
 
-    def _own(self) -> tuple[str, ...]:
+    def _own(self, key: str) -> tuple[str, ...]:
         """The host's own addresses. IPv6 addresses arrive as 32 hexadecimal digits, from /proc/net/if_inet6."""
-        said = [r[0] for r in self.all("address")]
+        said = [r[0] for r in self.all(key)]
         found = []
         for text in said:
             try:
