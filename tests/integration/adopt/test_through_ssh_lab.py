@@ -40,9 +40,13 @@ def starts_in_log(host: LabHost) -> int:
     return host.exec(["cat", LOG]).stdout.count("Server initialized")
 
 
+def access_to(host: LabHost, path: str) -> str:
+    return host.exec(["stat", "-c", "%a %U:%G", path]).stdout.strip()
+
+
 def stock_server_with_socket(host: LabHost) -> None:
     install(host, "redis-server")
-    host.exec("cat >>/etc/redis/redis.conf", stdin=f"unixsocket {SOCKET}\nunixsocketperm 770\n")
+    host.exec("cat >>/etc/redis/redis.conf", stdin=f"unixsocket {SOCKET}\n")  # its mode comes from the unit's umask
     host.exec("usermod -aG redis www-data && systemctl restart redis-server")
 
 
@@ -65,6 +69,8 @@ def test_debians_server_is_taken_over_and_given_back_under_its_application(lab: 
     assert done.code == 0, done
     assert directory(host) == "/var/lib/shardwright/adopted/6379"
     assert visits(host, *ways) == ["4", "5", "6"]
+    assert access_to(host, SOCKET) == "770 redis:redis"
+    assert access_to(host, LOG) == "660 redis:adm"
     assert "refused" in host.exec(f"redis-cli -h {host.address} PING", check=False).stderr
     assert starts_in_log(host) == starts + 1
 
@@ -114,6 +120,40 @@ def test_ansible_takes_it_over_and_it_survives_reboots_and_a_removal(
     assert directory(host) == "/var/lib/redis"
     assert visits(host, way) == ["4"]
     assert host.exec(modes).stdout == modes_before
+
+
+@pytest.mark.long
+def test_a_spec_that_would_close_the_socket_is_told_what_it_lacks(lab: Lab, tmp_path: Path) -> None:
+    (host,) = lab.fresh(1)
+    stock_server_with_socket(host)
+    install(host, "logrotate")
+    project = Played(tmp_path, "")
+    assert (adopted := project.shardwright("adopt", "127.0.0.1:6379", *login(host))).code == 0, adopted
+    file = tmp_path / "inventories/adopted/cluster.yml"
+    spec = yaml.safe_load(file.read_text())
+    del spec["user"], spec["settings"]["unixsocketperm"]
+    file.write_text(json.dumps(spec))
+    deploy = ("deploy", "adopted", "--allow", ",".join(CONSENTS))
+
+    for options in (["--dry"], []):
+        refused = project.shardwright(*deploy, *options)
+        assert refused.code == 4, refused
+        message = " ".join(refused.err.split())
+        assert "locks out www-data" in message
+        assert 'write unixsocketperm: "770" under settings and user: redis in cluster.yml' in message
+    assert visits(host, f"-s {SOCKET}") == ["1"]
+
+    spec["user"], spec["settings"]["unixsocketperm"] = "redis", "770"
+    file.write_text(json.dumps(spec))
+    host.exec("sed -i 's/^create/nocreate/' /etc/logrotate.conf")
+    preview = project.shardwright(*deploy, "--dry")
+    assert "mode 600 instead of 660" in " ".join((preview.out + preview.err).split()), preview
+    host.exec("sed -i 's/missingok/&\\ncreate/' /etc/logrotate.d/redis-server")
+    assert (done := project.shardwright(*deploy, timeout=600)).code == 0, done
+    assert "takeover-differs" not in done.out + done.err
+    assert visits(host, f"-s {SOCKET}") == ["2"]
+    host.exec("logrotate -f /etc/logrotate.conf && redis-cli SAVE")
+    assert access_to(host, LOG) == "660 redis:adm"
 
 
 @pytest.mark.long

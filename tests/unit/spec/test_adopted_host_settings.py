@@ -14,7 +14,7 @@ from shardwright.spec.model import ClusterSpec, EngineChoice, HostSpec, Product
 USUAL = {"bind": "127.0.0.1", "protected-mode": "no", "cluster-enabled": "no", "logfile": "", "unixsocket": ""}
 
 
-def adopted(*configs, owners=("redis:redis",)):
+def adopted(*configs, owners=("redis:redis",), modes=("770",)):
     """The spec, and what is lost or warned of."""
     users = users_of([b"user default on nopass ~* &* +@all"])
     ports = range(7000, 7000 + len(configs))
@@ -26,7 +26,7 @@ def adopted(*configs, owners=("redis:redis",)):
     }
     hosts = (HostSpec("h1", "127.0.0.1", tuple(ports)),)
     bare = ClusterSpec(name="c", engine=EngineChoice(Product.REDIS), shards=1, replicas=0, hosts=hosts)
-    spec, notes = with_host_settings(bare, details, owners)
+    spec, notes = with_host_settings(bare, details, owners, modes)
     return spec, [f"loses {note.name}" if isinstance(note, Loss) else f"warns of {note.subject}" for note in notes]
 
 
@@ -76,4 +76,19 @@ def test_a_socket_keeps_its_owner_or_gets_a_warning(owners, mode, user, notes) -
     spec, found = adopted({"unixsocket": "/run/r/r.sock", "unixsocketperm": mode}, owners=owners)
     assert dict(spec.settings)["unixsocketperm"] == mode
     assert spec.user == user
+    assert found == notes
+
+
+@pytest.mark.parametrize(
+    ("setting", "modes", "kept", "notes"),
+    [
+        ("0", ["770"], "770", []),
+        ("0", [], None, ["warns of unixsocketperm"]),
+        ("0", ["770", "755"], None, ["warns of unixsocketperm"]),
+        ("660", ["770"], "660", []),
+    ],
+)
+def test_a_socket_keeps_the_mode_that_it_got_from_a_umask(setting, modes, kept, notes) -> None:
+    spec, found = adopted({"unixsocket": "/run/r/r.sock", "unixsocketperm": setting}, modes=modes)
+    assert dict(spec.settings).get("unixsocketperm") == kept
     assert found == notes

@@ -135,7 +135,7 @@ def adopt_environment(
         connect = client.open if client else route.connect
         found = look(door, name, access.login, connect, standalone=standalone, encrypted=tls is not None)
         owners = route.owners(found.details)
-        whole = on_hosts(found, access, client, drop, owners)
+        whole = on_hosts(found, access, client, drop, owners, route.socket_modes(found.details))
         adoption, users = replace(whole.adoption, spec=route.in_spec(whole.adoption.spec, found.details)), whole.users
         text = adopted_text(adoption.spec, users.password, address, users.entries, system=whole.system)
         checked = text.replace("{name: new", "{name: host")  # no placeholders by these names

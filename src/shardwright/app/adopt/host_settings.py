@@ -37,9 +37,12 @@ _SMALLEST_SPEC = {
 
 
 def with_host_settings(
-    spec: ClusterSpec, details: Details, owners: Collection[str]
+    spec: ClusterSpec, details: Details, owners: Collection[str], socket_modes: Collection[str] = ()
 ) -> tuple[ClusterSpec, list[Loss | Finding]]:
-    """Return `spec` with these settings, and what it can't keep. `owners` are the servers' ``USER:GROUP``, if known."""
+    """Return `spec` with these settings, and what it can't keep.
+
+    `owners` are the servers' ``USER:GROUP``, and `socket_modes` the modes of their sockets, as far as they were seen.
+    """
     settings = dict(spec.settings)
     listeners = _common_listeners(spec, details)
     if {str(one.ip) for one in listeners} - {server.own_address for server in details.values()}:
@@ -68,6 +71,12 @@ def with_host_settings(
                 notes.append(Loss(name, f"several values of {name}", "give all servers one value"))
             elif value not in ("", "0"):
                 settings[name] = value
+        # Without the setting, the mode comes from the umask of the old service, and ours has another one.
+        if all(server.config.get("unixsocketperm", "0") == "0" for server in details.values()):
+            if len(socket_modes) == 1:
+                (settings["unixsocketperm"],) = socket_modes
+            else:
+                notes.append(_unknown_mode(settings["unixsocket"], socket_modes))
         is_for_all = int(settings.get("unixsocketperm", "0"), 8) & _OTHERS_WRITE
         if not user and not is_for_all and "unixsocketgroup" not in settings:
             notes.append(_other_owner(settings["unixsocket"], owners))
@@ -154,6 +163,13 @@ def _other_owner(path: str, owners: Collection[str]) -> Finding:
     message = f"after a takeover, {path} belongs to the user of cluster.yml instead of {former}"
     hint = "name the servers' account under user in cluster.yml, or add your application to the group of the new one"
     return Finding("adopt-left-out", Severity.WARNING, "unixsocket", message, hint)
+
+
+def _unknown_mode(path: str, modes: Collection[str]) -> Finding:
+    found = f"differs between the servers ({listed(sorted(modes))})" if modes else "can't be seen from here"
+    message = f"the mode of {path} {found}; after a takeover, only its owner and root can connect"
+    hint = "write the mode that your application needs as settings.unixsocketperm in cluster.yml"
+    return Finding("adopt-left-out", Severity.WARNING, "unixsocketperm", message, hint)
 
 
 def _is_valid(**fields: object) -> bool:

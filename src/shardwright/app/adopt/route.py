@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import os
 import re
+import shlex
 import socket
 from collections.abc import Iterator
 from contextlib import closing, contextmanager
@@ -26,6 +27,7 @@ from shardwright.spec.values.names import LOCAL
 
 SECONDS = 30.0
 _OWNER = re.compile(r"owner (\S+:\S+)")
+_MODE = re.compile(r"mode ([0-7]{1,3})")
 
 
 @dataclass(frozen=True, slots=True)
@@ -59,12 +61,33 @@ class Route:
         script = f"""for pid in {pids}; do
   if grep -qsE 'redis|valkey' "/proc/$pid/cmdline"; then stat -c 'owner %U:%G' "/proc/$pid"; fi
 done"""
+        return self._read(script, _OWNER)
+
+    def socket_modes(self, details: Details) -> set[str]:
+        """The modes of the Unix sockets on that machine. Without `unixsocketperm`, a server does not know its own."""
+        calls = []
+        for server in details.values():
+            path = server.config.get("unixsocket", "")
+            if server.is_near and path.startswith("/"):
+                calls.append(shlex.join(("socket_mode", str(server.pid), path)))
+        if not calls:
+            return set()
+        # The socket's directory may be closed to this login, but everybody can read the umask of a process.
+        function = r"""socket_mode() {
+  grep -qsE 'redis|valkey' "/proc/$1/cmdline" || return 0
+  [ -S "$2" ] && stat -L -c 'mode %a' "$2" && return 0
+  mask=$(awk '$1 == "Umask:" { print $2 }' "/proc/$1/status")
+  [ -z "$mask" ] || printf 'mode %o\n' $((0777 & ~mask))
+}"""
+        return self._read("\n".join((function, *calls)), _MODE)
+
+    def _read(self, script: str, answer: re.Pattern[str]) -> set[str]:
         unprivileged = replace(self.machine, ssh=replace(self.machine.ssh, sudo=False))
         try:
             output = HostShell(self.connections).read(unprivileged, script, seconds=SECONDS)
         except ObservationError:  # a login may be allowed to forward only
             return set()
-        return {match[1] for match in map(_OWNER.fullmatch, output.lines) if match}
+        return {match[1] for match in map(answer.fullmatch, output.lines) if match}
 
     def in_spec(self, spec: ClusterSpec, details: Details) -> ClusterSpec:
         """Return `spec` with the logins that let later commands reach the same servers."""

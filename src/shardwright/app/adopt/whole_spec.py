@@ -41,11 +41,16 @@ class WholeSpec:
 
 
 def on_hosts(
-    found: Found, access: Access, client: TlsClient | None, drop: Collection[str], owners: Collection[str] = ()
+    found: Found,
+    access: Access,
+    client: TlsClient | None,
+    drop: Collection[str],
+    owners: Collection[str] = (),
+    socket_modes: Collection[str] = (),
 ) -> WholeSpec:
     """Complete the spec for servers that stay on their hosts.
 
-    `drop` names the losses that the user accepts. For `owners`, see `with_host_settings`.
+    `drop` names the losses that the user accepts. For `owners` and `socket_modes`, see `with_host_settings`.
 
     Raises:
         PlanError: ``adopt-would-drop``, or the errors of `adopted_users` and `adopted_tls`.
@@ -53,7 +58,7 @@ def on_hosts(
     details = found.details
     spec = _behind_nat(found.adoption.spec, details)
     tls = adopted_tls(spec, details, client) if client else AdoptedTls(spec, (*without_tls(details),))
-    spec, notes = with_host_settings(tls.spec, details, owners)
+    spec, notes = with_host_settings(tls.spec, details, owners, socket_modes)
     users = _users(found, access)
     # We came by loopback, but other machines reach the servers, too.
     if users.open and not spec.security.open and spec.listeners.beyond_loopback:

@@ -13,6 +13,7 @@ from shardwright.model.plan import Hazard
 from shardwright.model.report import Finding, Severity
 from shardwright.platforms.hosts.control.host_access import HostAccess, HostInspection
 from shardwright.platforms.hosts.script_errors import subject
+from shardwright.platforms.hosts.takeover.file_access import access_warnings
 from shardwright.platforms.hosts.takeover.old_servers import awaiting_takeover, old_servers
 from shardwright.platforms.hosts.takeover.refusals import disk_change, incomplete, unwatched_hazards
 from shardwright.platforms.hosts.takeover.script import base_path
@@ -36,7 +37,7 @@ def refusal(session: Session, hosts: Sequence[HostInspection]) -> ShardwrightErr
 
 
 def _losses(session: Session, hosts: Sequence[HostInspection]) -> tuple[Hazard, ...]:
-    """Warn of the settings and disks that the servers would lose, and return the hazards of lost logins."""
+    """Warn of the settings, disks and file modes that the servers would lose, and return the hazards of lost logins."""
     found = [(host, old) for host in hosts if host.seen is not None for old in old_servers(*host.seen)]
     servers, sentinels = [], []
     for host, old in found:
@@ -47,6 +48,8 @@ def _losses(session: Session, hosts: Sequence[HostInspection]) -> tuple[Hazard, 
             sentinels.append(old.instance.spoken_to)
         if move := disk_change(old, blueprint, state):
             _warn(session, f"{old.instance.name}: {move}")
+        for text in access_warnings(session.environment.spec, old.instance, blueprint, state):
+            _warn(session, f"{old.instance.name}: {text}")
     losses = read_losses(session, servers, sentinels)
     for text in losses.settings:
         _warn(session, text)

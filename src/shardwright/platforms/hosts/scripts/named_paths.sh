@@ -127,7 +127,15 @@ rotation_rule() { # <log> <our own file>: prints another file of logrotate that 
   done | head -n 1
 }
 
-describe_path() { # ... <our file for logrotate>: a line for the inspection of a host
+next_log() { # <file of logrotate>: who creates the log after a rotation
+  awk '$1 == "create" { creates = 1 } $1 == "nocreate" { creates = 0 } $1 ~ /^copy(truncate)?$/ { stays = 1 }
+    END { print ((creates || stays) ? "logrotate" : "server") }' /etc/logrotate.conf "$1" 2>/dev/null
+}
+
+describe_path() { # ... <our file for logrotate>: lines for the inspection of a host
+  rule=$([ "$2" != logfile ] || rotation_rule "$3" "$4")
   printf 'named-path\t%s\t%s\t%s\t%s\n' "$3" "$(path_need "$1" "$2" "$3" | tr '\t\n' '  ')" \
-    "$([ "$2" != logfile ] || rotation_rule "$3" "$4")" "$(stat -L -c '%a	%U	%G' "${3%/*}" 2>/dev/null)"
+    "$rule" "$(stat -L -c '%a	%U	%G' "${3%/*}" 2>/dev/null)"
+  [ -f "$3" ] && [ ! -L "$3" ] || return 0
+  printf 'named-log\t%s\t%s\t%s\n' "$3" "$([ -z "$rule" ] || next_log "$rule")" "$(stat -c '%a	%U	%G' "$3")"
 }

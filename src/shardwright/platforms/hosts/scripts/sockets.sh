@@ -19,4 +19,23 @@ one_socket() { # <path>: which processes listen on it
   pids=
   [ -z "$inodes" ] || pids=$(owners /proc/[0-9]*/fd | cut -f 3 | tr '\n' ' ')
   say socket-file "$1" "$pids"
+  [ -z "$pids" ] || old_socket "$1" "${pids%% *}"
+}
+
+old_socket() { # <path> <pid>: who may connect to a server that is not ours
+  case $SW_INSTANCES in *"|$(readlink "/proc/$2/cwd")|"*) return 0 ;; esac
+  access=$(stat -c "%a$tab%U$tab%G" "$1") || return 0
+  say old-socket "$1" "$access" "$(stat -c %G "/proc/$2")"
+  { stat -c %u "$1" && group_users "$(stat -c %g "$1")"; } | sort -u | head -n 100 | while read -r account; do
+    [ -n "$account" ] || continue
+    name=$(id -nu "$account" 2>/dev/null) || name="uid $account"
+    say socket-user "$1" "$name" "$(id -Gn "$account" 2>/dev/null)"
+  done
+}
+
+group_users() { # <gid>: names or IDs. A unit or a container can give the group to a process whose account lacks it.
+  getent group "$1" | cut -d : -f 4 | tr , '\n'
+  awk -F : -v gid="$1" '$4 == gid { print $3 }' /etc/passwd
+  grep -hsE '^(Uid|Gid|Groups):' /proc/[0-9]*/status |
+    awk -v gid="$1" '$1 == "Uid:" { uid = $3; next } { for (n = 2; n <= NF; n++) if ($n == gid) print uid }'
 }

@@ -37,11 +37,30 @@ class NamedPathState:
         need: the answer of `path_need` in `named_paths.sh`; ``nothing`` if its server can write it.
         rotated_by: a file of logrotate, other than ours, that covers it.
         directory: the one that holds it.
+        log: the file itself, if it is a log.
+        is_recreated: whether `rotated_by` leaves a file in its place. Otherwise the server creates the next one.
     """
 
     need: str = ""
     rotated_by: str = ""
     directory: PathState = field(default_factory=PathState)
+    log: PathState = field(default_factory=PathState)
+    is_recreated: bool = True
+
+
+@dataclass(frozen=True, slots=True)
+class OldSocket:
+    """The Unix socket of a server that no deploy has started.
+
+    Attributes:
+        file: its mode, owner and group.
+        server_group: the group that its server runs as.
+        users: (name, groups) of its owner, and of the accounts that have its group.
+    """
+
+    file: PathState
+    server_group: str = ""
+    users: tuple[tuple[str, tuple[str, ...]], ...] = ()
 
 
 @dataclass(frozen=True, slots=True)
@@ -326,6 +345,7 @@ class HostState:
         eviction_limits: (instance without a configuration, the `eviction_limit` that `remove` has noted beside its data).
         logins: (instance, the sha256 of the lines of its configuration file that say who may log in).
         socket_files: (path, IDs of the processes that listen there) for each Unix socket of the blueprint that exists.
+        old_sockets: by path, those of them on which another process than ours listens.
         socket_group: ``exists`` if the host has their group, ``member`` if the servers' user is in it; else empty.
         config_lines: (instance, a line of its configuration file). Lines with secrets have only their directive.
         named: by instance, the directives that its earlier configurations contained.
@@ -425,6 +445,7 @@ class HostState:
     eviction_limits: tuple[tuple[str, int], ...] = ()
     logins: tuple[tuple[str, str], ...] = field(default=(), repr=False)
     socket_files: tuple[tuple[str, tuple[int, ...]], ...] = ()
+    old_sockets: tuple[tuple[str, OldSocket], ...] = ()
     socket_group: str = ""
     config_lines: tuple[tuple[str, str], ...] = ()
     named: tuple[tuple[str, tuple[str, ...]], ...] = ()

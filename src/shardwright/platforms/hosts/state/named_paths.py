@@ -49,8 +49,10 @@ def rotation_files(blueprint: Blueprint, state: HostState) -> tuple[File, ...]:
         is_public = int(directory.mode or "0", 8) & 0o002
         owner = directory.owner if directory.owner in _ROTATING_OWNERS and not is_public else user
         group = user if directory.group in ("", "UNKNOWN") else directory.group
+        # A log that everybody can read, as an old service may have left it, stays so.
+        mode = "0644" if int(found.log.mode or "0", 8) & 0o004 else "0640"
         # Without arguments, `create` copies the owner and the access control list of the old file.
-        create = f"create 0640 {user} {group}" if owner == user else "create"
+        create = f"create {mode} {user} {group}" if owner == user else "create"
         values = {"cluster": blueprint.cluster, "pattern": named.path, "user": owner, "group": group, "create": create}
         rules.append(render("logrotate/cluster.j2", values))
     return (File(blueprint.log_rotation, "".join(rules), "root", "root", "0644"),) if rules else ()

@@ -22,6 +22,7 @@ from shardwright.platforms.hosts.state.model import (
     NamedPathState,
     NodesState,
     Offers,
+    OldSocket,
     Origin,
     PathState,
     ProcessState,
@@ -92,10 +93,20 @@ def _saved_data(row: list[str]) -> SavedData:
     return SavedData("sharded" in kinds, "single" in kinds, _number(bus_port), bool(exported), deployment, mark)
 
 
-def _named_path(row: list[str]) -> NamedPathState:
-    _, need, rotated_by, mode, owner, group, *_ = row
+def _named_path(row: list[str], logs: list[list[str]]) -> NamedPathState:
+    path, need, rotated_by, mode, owner, group, *_ = row
     directory = PathState("directory", mode, owner, group) if mode else PathState()
-    return NamedPathState(need.strip(), rotated_by, directory)
+    named = NamedPathState(need.strip(), rotated_by, directory)
+    for log, creator, *access in logs:
+        if log == path:
+            return replace(named, log=PathState("file", *access[:3]), is_recreated=creator != "server")
+    return named
+
+
+def _old_socket(row: list[str], users: list[list[str]]) -> OldSocket:
+    path, mode, owner, group, server_group, *_ = row
+    groups = {name: tuple(names.split()) for socket, name, names, *_ in users if socket == path}
+    return OldSocket(PathState("other", mode, owner, group), server_group, tuple(groups.items()))
 
 
 def _starter(row: list[str]) -> Starter:
@@ -171,6 +182,7 @@ class _Reader:
             ),
             logins=tuple((r[0], r[1].partition(" ")[0]) for r in self.all("logins")),
             socket_files=tuple((r[0], tuple(map(_number, r[1].split()))) for r in self.all("socket-file")),
+            old_sockets=tuple((r[0], _old_socket(r, self.all("socket-user"))) for r in self.all("old-socket")),
             socket_group=self.one("socket-group")[0],
             config_lines=tuple((r[0], r[1]) for r in self.all("config-line")),
             named=tuple((r[0], tuple(r[1].split())) for r in self.all("named")),
@@ -190,7 +202,7 @@ class _Reader:
             not_executable=tuple(r[0] for r in self.all("not-executable")),
             unprotected=tuple((r[0], r[1], r[2]) for r in self.all("unprotected")),
             missing_programs=tuple(r[0] for r in self.all("no-program")),
-            named_paths=tuple((r[0], _named_path(r)) for r in self.all("named-path")),
+            named_paths=tuple((r[0], _named_path(r, self.all("named-log"))) for r in self.all("named-path")),
             key_record=self.one("key-record")[0],
             complete=bool(self.all("end")),
         )

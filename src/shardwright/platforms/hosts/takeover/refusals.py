@@ -12,6 +12,7 @@ from shardwright.platforms.hosts.changes.plan import engine_fits, packages_for
 from shardwright.platforms.hosts.state.data_directories import instances_with_data
 from shardwright.platforms.hosts.state.host_questions import disk_place
 from shardwright.platforms.hosts.state.model import HostState
+from shardwright.platforms.hosts.takeover.file_access import socket_hazards
 from shardwright.platforms.hosts.takeover.old_servers import (
     OldServer,
     interrupted,
@@ -77,7 +78,7 @@ def _obstacles(old: OldServer, blueprint: Blueprint, state: HostState) -> Iterat
 
 
 def hazards(spec: ClusterSpec, blueprint: Blueprint, state: HostState) -> Iterator[Hazard]:
-    """A hazard for each takeover on the host, and one for each server that has no replica to serve meanwhile."""
+    """A hazard for each takeover on the host, for each socket that it closes, and for each server without a replica."""
     for old in old_servers(blueprint, state):
         name = old.instance.name
         fate = f"{old.unit} would be stopped and disabled"
@@ -91,6 +92,7 @@ def hazards(spec: ClusterSpec, blueprint: Blueprint, state: HostState) -> Iterat
             name,
             f"{text}its data{_lost_addresses(old, blueprint, state)}{_other_disk(old, blueprint, state)}",
         )
+        yield from socket_hazards(spec, old.instance, blueprint, state)
         if not spec.replicas and old.instance in blueprint.servers:
             text = f"{name} has no replica: it serves no client until its data is copied and loaded"
             yield Hazard(HazardKind.RESTARTS_WITHOUT_REPLICA, name, text)
