@@ -69,6 +69,7 @@ def test_a_socket_replaces_nothing_returns_when_deleted_and_goes_alone(local, so
 
     path.unlink()
     assert says(done := local.shardwright("drift", ".", "--hosts"), 1, "is missing"), done
+    assert says(done := local.shardwright("verify", "."), 1, "listener-missing"), done
     deploy(local, *CONSENT)
     assert redis.Redis(unix_socket_path=str(path), password=CANARY).ping()
 

@@ -13,7 +13,7 @@ from shardwright.errors import SpecError
 from shardwright.model.endpoint import Endpoint
 from shardwright.model.seat import Seat
 from shardwright.platforms.hosts.firewall.wanted import needed_ports
-from shardwright.platforms.hosts.state.listeners import listener_refusals, missing_listeners
+from shardwright.platforms.hosts.state.listeners import listener_refusals, missing_listeners, taken_address_warnings
 from shardwright.platforms.hosts.state.model import HostState, UnitState
 from shardwright.spec.model import ServiceManager
 
@@ -196,3 +196,15 @@ def test_an_optional_address_is_missed_only_if_a_restart_would_serve_it(own, ten
     )
     reasons = [f"it does not listen on {address}, which its host has now" for address in missing]
     assert [*missing_listeners(server, host, state)] == reasons
+
+
+def test_a_server_is_not_restarted_for_an_address_on_which_another_program_listens():
+    host = blueprint(environment({"bind": "-192.0.2.9"}))
+    (server,) = host.servers
+    state = HostState(
+        own=("192.0.2.1", "192.0.2.9"),
+        units=((server.service, UnitState("loaded", "active", "enabled", 7)),),
+        addresses=(((6379, 7), "192.0.2.1"), ((6379, 8), "192.0.2.9")),
+    )
+    assert [*missing_listeners(server, host, state)] == []
+    assert [code for code, _ in taken_address_warnings(host, state)] == ["port-taken"]

@@ -9,6 +9,7 @@ from shardwright.engines.values import bytes_of
 from shardwright.model.option_words import ENVIRONMENT
 from shardwright.platforms.hosts.blueprint.model import Blueprint, Instance
 from shardwright.platforms.hosts.state.host_questions import disk_place
+from shardwright.platforms.hosts.state.listeners import taken_address_warnings
 from shardwright.platforms.hosts.state.model import DiskState, HostState
 from shardwright.platforms.hosts.state.module_files import unloaded_modules
 from shardwright.platforms.hosts.state.running_instances import is_running
@@ -46,6 +47,7 @@ def host_warnings(spec: ClusterSpec, blueprint: Blueprint, state: HostState) -> 
     found += _smaller_share(spec, blueprint.host)
     found += system_program_warnings(blueprint, state)
     found += unloaded_modules(blueprint, state)
+    found += taken_address_warnings(blueprint, state)
     found += _unwatched(blueprint, state)
     if text := _outgoing(blueprint, state):
         found.append(("ports-outgoing", text))

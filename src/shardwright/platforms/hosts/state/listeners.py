@@ -5,10 +5,11 @@ A server that can't listen does not start. So this is checked before a file name
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Collection, Iterator
 from ipaddress import ip_address
 
 from shardwright.errors import PlanError
+from shardwright.model.endpoint import host_port
 from shardwright.platforms.hosts.blueprint.model import Blueprint, Instance
 from shardwright.platforms.hosts.state.model import HostState
 from shardwright.platforms.hosts.state.running_instances import server_process
@@ -43,13 +44,36 @@ def missing_listeners(instance: Instance, blueprint: Blueprint, state: HostState
     """Where a running process serves no client until it restarts, in words. Only its host can tell."""
     if _lacks_socket(instance, state):
         yield f"its socket {instance.socket} is missing"
+    # With a taken address, it would not come back from a restart.
+    unserved = _unserved(instance, blueprint, state)
+    if unserved and not _taken(instance, unserved, state):
+        yield f"it does not listen on {', '.join(unserved)}, which its host has now"
+
+
+def taken_address_warnings(blueprint: Blueprint, state: HostState) -> Iterator[tuple[str, str]]:
+    """(code, text) if another program, such as a relay, listens on an optional address that a process has missed."""
+    for instance in blueprint.instances:
+        for place in _taken(instance, _unserved(instance, blueprint, state), state):
+            text = f"another program listens on {place}, so the next start of {instance.name} would fail"
+            yield "port-taken", f"{text}; stop that program, or remove the address from settings.bind; then deploy"
+
+
+def _taken(instance: Instance, addresses: Collection[str], state: HostState) -> list[str]:
+    places = []
+    for (port, _), address in state.addresses:
+        if port in instance.ports and address in addresses:
+            places.append(host_port(address, port))
+    return places
+
+
+def _unserved(instance: Instance, blueprint: Blueprint, state: HostState) -> list[str]:
+    """The optional addresses that the host has, and on which the process does not listen."""
     current = _current(instance, blueprint, state)
-    if not current:  # its sockets were not seen
-        return
+    if not current:  # it does not run, or its sockets were not seen
+        return []
     optional = [str(one.ip) for one in blueprint.listeners if one.optional]
     usable = [address for address in optional if address in state.own and address not in state.tentative]
-    if unserved := [address for address in usable if not covers(current, address)]:
-        yield f"it does not listen on {', '.join(unserved)}, which its host has now"
+    return [address for address in usable if not covers(current, address)]
 
 
 def _current(instance: Instance, blueprint: Blueprint, state: HostState) -> list[Listener]:
