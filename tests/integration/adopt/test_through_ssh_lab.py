@@ -127,10 +127,14 @@ def test_a_spec_that_would_close_the_socket_is_told_what_it_lacks(lab: Lab, tmp_
     (host,) = lab.fresh(1)
     stock_server_with_socket(host)
     install(host, "logrotate")
+    host.exec("chmod o= /run/redis")  # adopt can't see the socket
     project = Played(tmp_path, "")
     assert (adopted := project.shardwright("adopt", "127.0.0.1:6379", *login(host))).code == 0, adopted
     file = tmp_path / "inventories/adopted/cluster.yml"
     spec = yaml.safe_load(file.read_text())
+    assert spec["settings"]["unixsocketperm"] == "770"
+    compared = project.shardwright("drift", "adopted")
+    assert "unixsocketperm" not in compared.out, compared
     del spec["user"], spec["settings"]["unixsocketperm"]
     file.write_text(json.dumps(spec))
     deploy = ("deploy", "adopted", "--allow", ",".join(CONSENTS))

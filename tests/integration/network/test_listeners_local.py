@@ -7,6 +7,7 @@ from pathlib import Path
 
 import pytest
 import redis
+from tests.kit.hints.advice import advised
 from tests.kit.projects.environments import CANARY
 from tests.kit.projects.local_standalone import SENTINELS, at, local, says, write
 
@@ -69,8 +70,10 @@ def test_a_socket_replaces_nothing_returns_when_deleted_and_goes_alone(local, so
 
     path.unlink()
     assert says(done := local.shardwright("drift", ".", "--hosts"), 1, "is missing"), done
-    assert says(done := local.shardwright("verify", "."), 1, "listener-missing"), done
-    deploy(local, *CONSENT)
+    verified = local.shardwright("verify", ".")
+    assert verified.code == 1, verified
+    _, *hinted = advised("listener-missing", verified.out, "shardwright").split()
+    assert (done := local.shardwright(*hinted, *CONSENT)).code == 0, done
     assert redis.Redis(unix_socket_path=str(path), password=CANARY).ping()
 
     write(local, "mode: standalone")
