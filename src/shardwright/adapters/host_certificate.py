@@ -43,8 +43,10 @@ class Certificate:
             return "is not valid yet"
         if now >= self.valid_before:
             return "has expired"
-        # Without principals, it is for any host.
-        if self.principals and not any(fits(principal, name) for principal in self.principals):
+        # Its owner could pose as any host. OpenSSH rejects it since 10.3.
+        if not self.principals:
+            return f"has no principals, wanted {name!r} (sign it again, with ssh-keygen's option -n)"
+        if not any(fits(principal, name) for principal in self.principals):
             return f"is for {', '.join(map(repr, self.principals))}, not for {name!r}"
         if self.critical_options:
             return "has critical options"

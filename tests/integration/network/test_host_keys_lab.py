@@ -25,6 +25,7 @@ SERVERS = {
     "expired": ("key", "-s ca -h -n {address} -V 20200101:20200102"),
     "early": ("key", "-s ca -h -n {address} -V +50w:+51w"),
     "aliased": ("key", "-s ca -h -n alias"),
+    "nameless": ("key", "-s ca -h"),
     "critical": ("key", "-s ca -h -n {address} -O critical:unknown"),
 }
 """Each has the keys `key` and `rsa`. The values say which of them is signed, and how."""
@@ -52,6 +53,7 @@ CASES = {
     "known-without-port": Case("{address} {key}\n"),
     "known-second-key": Case(FOREIGN_CA + "{name} {other}\n{name} {key}\n"),
     "known-despite-expiry": Case(OUR_CA + "{name} {key}\n", server="expired"),
+    "known-despite-nameless": Case(OUR_CA + "{name} {key}\n", server="nameless"),
     "known-bastion": Case(OUR_CA + "{name} {key}\n", options="ProxyJump {alias}.gate"),
     "certified": Case(OUR_CA, server="certified"),
     "certified-without-port": Case("@cert-authority {address} {ca}\n", server="certified"),
@@ -71,6 +73,12 @@ CASES = {
     "changed-bastion": Case(FOREIGN_CA + "{name} {key}\n{gate} {other}\n", CHANGED, options="ProxyJump {alias}.gate"),
     "changed-behind-bastion": Case(OUR_CA + "{name} {other}\n", CHANGED, options="ProxyJump {alias}.gate"),
     "changed-and-expired": Case(OUR_CA + "{name} {other}\n", "has expired", "expired"),
+    "changed-and-nameless": Case(OUR_CA + "{name} {other}\n", "no principals", "nameless"),
+    "changed-nameless-bastion": Case(
+        OUR_CA + "{name} {key}\n" + f"[*]:{PORTS['nameless']} {{other}}\n",
+        "no principals",
+        options=f"ProxyJump {{alias}}.gate:{PORTS['nameless']}",
+    ),
     "revoked": Case("{name} {key}\n@revoked * {key}\n", "@revoked"),
     "revoked-and-new": Case("@revoked * {key}\n", "@revoked"),
     "revoked-certificate": Case(OUR_CA + "@revoked * {certificate}\n", "@revoked", "certified"),
@@ -80,6 +88,7 @@ CASES = {
     "strict-uncertified": Case(OUR_CA, "no host certificate", strict=True),
     "strict-other-authority": Case(OUR_CA, "another authority", "rsa", strict=True),
     "strict-other-name": Case(OUR_CA, "is for 'alias'", "aliased", strict=True),
+    "strict-nameless": Case(OUR_CA, "no principals", "nameless", strict=True),
     "strict-early": Case(OUR_CA, "not valid yet", "early", strict=True),
     "strict-critical": Case(OUR_CA, "critical options", "critical", strict=True),
     "strict-sha1": Case("@cert-authority * {rsa_ca}\n", "'ssh-rsa'", "sha1", strict=True),
@@ -101,6 +110,11 @@ cluster({"name": "trial", "engine": "bundled", "mode": "standalone", "hosts": {"
 
 def run(*words, **options):
     return subprocess.run(words, stdin=subprocess.DEVNULL, capture_output=True, text=True, timeout=200, **options)
+
+
+def ssh_version():
+    major, minor = re.search(r"OpenSSH_(\d+)\.(\d+)", run("ssh", "-V").stderr).groups()
+    return int(major), int(minor)
 
 
 @pytest.fixture(scope="module")
@@ -210,7 +224,9 @@ def test_our_login_accepts_what_ssh_accepts(home, alias):
 @pytest.mark.parametrize("alias", sorted(CASES.keys() - ACCEPTED))
 def test_our_login_refuses_what_ssh_refuses(home, alias):
     home.add_all([alias])
-    assert "Host key verification failed" in run("ssh", "-F", home.config, alias, "true").stderr
+    # Older versions trust a certificate without principals for every host.
+    if "nameless" not in alias or ssh_version() >= (10, 3):
+        assert "Host key verification failed" in run("ssh", "-F", home.config, alias, "true").stderr
     with pytest.raises(ObservationError, match=CASES[alias].refusal) as error:
         log_in(home.spec(alias))
     assert error.value.code == ("host-key-changed" if alias.startswith("changed") else "host-key-unknown")

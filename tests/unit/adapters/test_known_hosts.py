@@ -63,6 +63,15 @@ def test_a_certificate_with_a_damaged_byte_vouches_for_nothing(tmp_path, kind):
         assert damaged is None or damaged.fault("cache-1", now=1), place
 
 
+@pytest.mark.skipif(not shutil.which("ssh-keygen"), reason="needs ssh-keygen")
+def test_a_certificate_without_principals_vouches_for_no_host(tmp_path):
+    key = tmp_path / "key"
+    subprocess.run(["ssh-keygen", "-q", "-t", "ed25519", "-N", "", "-f", key], check=True)
+    subprocess.run(["ssh-keygen", "-q", "-s", key, "-h", "-I", "cache-1", f"{key}.pub"], check=True)
+    blob = base64.b64decode((tmp_path / "key-cert.pub").read_text().split()[1])
+    assert "no principals" in read_certificate(blob).fault("cache-1", now=1)
+
+
 def test_only_the_appended_line_is_taken_back(tmp_path):
     line = f"cache-1 {KEYS[0]}\n"
     before = line.encode() + b"# caf\xe9\r\n"
