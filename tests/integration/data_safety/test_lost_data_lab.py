@@ -158,3 +158,49 @@ def test_the_hints_repair_an_older_disk_and_an_emptied_one(lab: Lab, tmp_path: P
     assert project.keys_in_cluster() == len(KEYS)
     with project.cluster() as cluster:
         assert cluster.mget_nonatomic([*later]) == [*later.values()]
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("replicas", [0, 1])
+def test_a_damaged_shard_beside_hosts_that_are_off_costs_only_its_own_writes(
+    lab: Lab, tmp_path: Path, replicas: int
+) -> None:
+    """Without replicas, no copy of the other shards can be seen. With them, those shards get an offer of their own."""
+    lab.fresh(3, file_system="ext4")
+    project = Project(tmp_path, lab, instances=1 + replicas, more=f"replicas: {replicas}\n")
+    spec = tmp_path / "cache.yml"
+    spec.write_text(spec.read_text().replace("engine: redis", "engine: bundled"))  # the restore needs it here, too
+    assert (done := project.deploy()).proved, done
+    with project.cluster() as cluster:
+        cluster.mset_nonatomic(dict.fromkeys(KEYS, "in the backup"))
+        assert project.type("shardwright backup cache.yml --to backups").code == 0
+        cluster.mset_nonatomic(KEYS)
+    project.await_disks(copies=1 + replicas)
+    primary = project.primary()
+    shard = [project.replica_of(primary), primary] if replicas else [primary]
+    lost = primary.client.keys()
+    for server in shard:
+        log = f"$(ls {server.data}/appendonlydir/*.incr.aof)"
+        server.host.exec(f"printf damaged | dd of={log} conv=notrunc")
+        server.host.exec(f"systemctl kill -s KILL {server.unit}; systemctl stop {server.unit}")
+    hosts_of_shard = [server.host for server in shard]
+    others = [host for host in project.hosts if host not in hosts_of_shard]
+    lab.cut_power(*others)
+
+    refused = project.deploy()
+    hint = refused.out.rpartition("hint:")[2]
+    assert "--into new" not in hint
+    restore = advised("host-unreachable", refused.out, "shardwright restore")
+    assert hint.rstrip().endswith(restore)
+    if replicas:
+        project.type(advised("host-unreachable", refused.out, "shardwright deploy"))
+        survivors = [server for server in project.servers if server.host in hosts_of_shard and server not in shard]
+        assert [server.is_primary() for server in survivors] == [True, True]
+    assert project.type(restore).code == 3  # typed too early, it gives up nothing
+
+    lab.start(*others)
+    for _ in range(2):
+        assert (done := project.type(restore)).proved, done
+        assert project.keys_in_cluster() == len(KEYS) - len(lost)
+    with project.cluster() as cluster:
+        assert set(cluster.mget_nonatomic(lost)) == {"in the backup"}

@@ -7,9 +7,11 @@ from __future__ import annotations
 
 from copy import deepcopy
 from dataclasses import dataclass, replace
+from types import SimpleNamespace
 
 import pytest
 
+from shardwright.app.data_safety import recovery
 from shardwright.errors import ApplyError, ObservationError, PlanError, ServersSilent, ShardwrightError
 from shardwright.model.disk import Position, Start
 from shardwright.model.seat import Seat
@@ -146,6 +148,18 @@ def plan_of(row: Row, *other_shards: ShardSurvey):
     return plan_recovery(survey, consents, row.obstacle)
 
 
+@pytest.fixture
+def error_of(monkeypatch):
+    """The error of a plan as the user gets it, if there is a new backup."""
+    backups = SimpleNamespace(
+        for_all_damaged=lambda: "rebuild all",
+        for_lost=lambda _: "restore lost",
+        for_stale=lambda *_: "  newer backup",
+    )
+    monkeypatch.setattr(recovery, "hints_of", lambda _: backups)
+    return lambda plan: recovery._with_backups(None, plan.refusal)
+
+
 def words_of(phase) -> list[str]:
     names = " ".join(seat.name for seat in getattr(phase, "seats", ()))
     match phase:
@@ -180,10 +194,10 @@ def test_without_an_obstacle(row):
 
 
 @pytest.mark.parametrize("row", AFTER_AN_OBSTACLE.values(), ids=AFTER_AN_OBSTACLE)
-def test_after_an_obstacle(row):
+def test_after_an_obstacle(row, error_of):
     before = deepcopy(vars(row.obstacle))
     plan = plan_of(row)
-    error = plan.refusal.error
+    error = error_of(plan)
     assert in_words(plan) == row.does
     assert error.code == row.obstacle.code
     assert (row.hint or row.obstacle.hint) in error.hint
@@ -206,6 +220,41 @@ def test_a_refusal_says_which_backups_would_help():
     assert plan_of(Row("empty, old runs lagged")).refusal.stale == ((SLOTS, 1000),)
     assert plan_of(damaged).refusal.damaged == ALL_SLOTS
     assert plan_of(damaged, shard_of("new runs, new")).refusal.damaged == SLOTS
+
+
+@pytest.mark.parametrize(
+    ("other", "slots"),
+    [
+        ("silent, silent", SLOTS),
+        ("off, off", SLOTS),
+        ("unmounted, empty", SLOTS),
+        ("damaged, silent", SLOTS),
+        ("damaged, empty", ALL_SLOTS),
+        ("empty, empty", ALL_SLOTS),
+    ],
+)
+def test_a_rebuild_is_offered_only_if_every_copy_is_known_to_be_lost(other, slots):
+    assert plan_of(Row("damaged, damaged", "", DEAD_HOST), shard_of(other)).refusal.damaged == slots
+
+
+@pytest.mark.parametrize(("given", "last"), [("", "restore lost"), ("pods", "allow=loses-shard")])
+@pytest.mark.parametrize(("obstacle", "first"), [(DEAD_HOST, "bring it back"), (NO_OWNER, "shardwright deploy")])
+def test_each_shard_keeps_its_offer_and_the_loss_of_one_comes_last(error_of, obstacle, first, given, last):
+    others = (shard_of("rolled-back runs, new runs"), shard_of("empty runs, empty, old runs lagged"))
+    hint = error_of(plan_of(Row("damaged, damaged", given, obstacle), *others)).hint
+    offers = [first, "--primary b ", "promote c:", "newer backup", last]
+    assert [offer for offer in offers if offer not in hint] == []
+    assert sorted(offers, key=hint.index) == offers
+
+
+def test_a_choice_is_asked_for_once():
+    question = plan_of(Row("rolled-back runs, new")).refusal.error
+    assert plan_of(Row("rolled-back runs, new", "", question)).refusal.error.hint.count("--primary") == 1
+
+
+def test_a_choice_shows_what_its_consent_costs_other_shards():
+    plan = plan_of(Row("rolled-back runs, new"), shard_of("empty, empty, old runs lagged"))
+    assert "c would lead" in plan.refusal.error.message
 
 
 def test_a_shard_without_a_copy_is_a_loss_unless_it_is_restored():

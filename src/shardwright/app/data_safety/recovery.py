@@ -244,10 +244,12 @@ def _is_partly_down(session: Session) -> bool:
 def _with_backups(session: Session, refusal: Refusal) -> ShardwrightError:
     """The error of a refusal, whose hint names the backups that help."""
     hint = refusal.error.hint
-    if refusal.damaged == ALL_SLOTS:
-        hint = f"{hints_of(session).for_all_damaged()}  {hint}"
-    elif refusal.damaged is not None:
-        hint = f"{hints_of(session).for_lost(refusal.damaged)}  {hint}"
     for slots, written in refusal.stale:
         hint += hints_of(session).for_stale(slots, written)
+    if refusal.last_resort:
+        hint = f"{hint}  {refusal.last_resort}".lstrip()
+    if refusal.damaged == ALL_SLOTS:
+        hint += f" {hints_of(session).for_all_damaged()}"
+    elif refusal.damaged is not None:
+        hint += f" {hints_of(session).for_lost(refusal.damaged)}"
     return refusal.error.amended(hint=hint)

@@ -141,11 +141,13 @@ class Refusal:
         error: the error, without any word about backups.
         stale: for each copy that may lack writes, its slots and the time of its last write. A backup may be newer.
         damaged: the slots that only a backup can bring back.
+        last_resort: the offer that gives up shards. It ends the hint; the restore of `damaged` completes its sentence.
     """
 
     error: ShardwrightError
     stale: tuple[tuple[SlotSet, float], ...] = ()
     damaged: SlotSet | None = None
+    last_resort: str = ""
 
 
 @dataclass(frozen=True, slots=True)

@@ -92,7 +92,7 @@ def _open_question(recoveries: Sequence[Recovery], survey: Survey, consents: Con
         has_late_disk = any(member.late for member in recovery.awaited)
         if has_late_disk or _waits_for_ever(recovery):
             hazards += recovery.wait_hazards
-    return refusals.choice(due) or refusals.consent(hazards, due, consents)
+    return refusals.choice(due, hazards) or refusals.consent(hazards, due, consents)
 
 
 def _needless_choice(recoveries: Sequence[Recovery], consents: Consents) -> str:
@@ -171,9 +171,9 @@ def _rescue(
     if recoveries and consents.may_discard and not all_answer and not survey.in_pods:
         phases.append(AwaitService(is_chosen=bool(phases)))
 
-    refusal = Refusal(obstacle)
-    if all_answer:
-        refusal = refusals.with_choice(refusal, down)
+    # Nobody should choose between copies while a better one may be out of sight.
+    in_sight = [one for one in down if all_answer or not any(member.unknown for member in one.shard.members)]
+    refusal = refusals.with_choice(Refusal(obstacle), in_sight, is_only_way=all_answer)
     refusal = refusals.with_takeover(refusal, unallowed, is_only_way=all_answer)
     refusal = refusals.with_damage(refusal, recoveries, in_pods=survey.in_pods)
     if cut_off is not None and not consents.may_discard:

@@ -1,8 +1,12 @@
-"""The words of the refusals of `plan_recovery`. Each `with_` function returns its refusal with one more offer. Pure."""
+"""The words of the refusals of `plan_recovery`. Each `with_` function returns its refusal with one more offer. Pure.
+
+The offer for one shard never replaces that for another, and the one that gives up a shard comes last.
+"""
 
 from __future__ import annotations
 
 from collections.abc import Sequence
+from dataclasses import replace
 
 from shardwright.errors import PlanError
 from shardwright.model.consent import missing_consent
@@ -18,12 +22,14 @@ from shardwright.modes.replication.survey import Member
 _DISCARD = f"shardwright deploy {ENVIRONMENT} --data allow=discards-writes"
 
 
-def choice(recoveries: Sequence[Recovery]) -> Refusal | None:
-    """Ask the user to choose between rivals; None if there are none."""
+def choice(recoveries: Sequence[Recovery], hazards: Sequence[Hazard] = ()) -> Refusal | None:
+    """Ask the user to choose between rivals; None if there are none. Its consent also allows the `hazards`."""
     unclear = [recovery for recovery in recoveries if recovery.rivals]
     if not unclear:
         return None
     lines = [f"\n- {recovery.shard.name}: {described(member)}" for recovery in unclear for member in recovery.rivals]
+    if hazards:
+        lines.append(f"\nthe same consent applies to other shards:{_hazard_lines(hazards)}")
     names = ",".join(recovery.rivals[0].name for recovery in unclear)
     question = PlanError(
         "primary-unclear",
@@ -54,13 +60,14 @@ def loss(recovery: Recovery) -> Hazard:
     return Hazard(HazardKind.LOSES_SHARD, shard.primary.name, text, shard.slots)
 
 
-def with_choice(refusal: Refusal, recoveries: Sequence[Recovery]) -> Refusal:
-    """Add the question of `choice`, if there is one."""
+def with_choice(refusal: Refusal, recoveries: Sequence[Recovery], *, is_only_way: bool) -> Refusal:
+    """Add the question of `choice`, if there is one. Unless that `is_only_way`, the old hint stays in front."""
     question = choice(recoveries)
-    if question is None:
+    is_asked = refusal.error.code == "primary-unclear" and refusal.error.offers_consent
+    if question is None or is_asked:
         return refusal
     message = f"{refusal.error.message}\n{question.error.message}"
-    return Refusal(refusal.error.amended(message=message, hint=question.error.hint, offers_consent=True))
+    return _with_offer(refusal, question.error.hint, message, is_only_way=is_only_way)
 
 
 def with_takeover(refusal: Refusal, shards: Sequence[Recovery], *, is_only_way: bool) -> Refusal:
@@ -74,7 +81,7 @@ def with_takeover(refusal: Refusal, shards: Sequence[Recovery], *, is_only_way: 
     remedy = "The other members can do without the unreachable ones" if primaries else "Replicas can take over"
     message = f"{refusal.error.message}\nno primary serves {count(len(shards), 'shard')}. {remedy}"
     if hazards:
-        message += ":" + "".join(f"\n- {hazard.code}: {hazard.message}" for hazard in hazards)
+        message += f":{_hazard_lines(hazards)}"
     if promotion.raises_epochs_before:
         message += "\nif the unreachable hosts still run, they then lose what they write meanwhile, in every shard"
 
@@ -84,12 +91,11 @@ def with_takeover(refusal: Refusal, shards: Sequence[Recovery], *, is_only_way: 
     if primaries:
         actions.append(f"start {listed(primaries)}")
     offer = f"to {' and '.join(actions)}: {_DISCARD}"
-    hint = offer if is_only_way else f"{refusal.error.hint}. If that is not possible now, {offer}"
-    return Refusal(refusal.error.amended(message=message, hint=hint, offers_consent=True), _stale(shards))
+    return replace(_with_offer(refusal, offer, message, is_only_way=is_only_way), stale=_stale(shards))
 
 
 def with_damage(refusal: Refusal, recoveries: Sequence[Recovery], *, in_pods: bool) -> Refusal:
-    """If all copies of a shard are damaged, replace the hint by the way past them."""
+    """If all copies of a shard are damaged, offer the way past them as the last resort."""
     lines = ""
     slots = SlotSet()
     for recovery in recoveries:
@@ -98,28 +104,48 @@ def with_damage(refusal: Refusal, recoveries: Sequence[Recovery], *, in_pods: bo
             slots |= recovery.shard.slots
     if not lines:
         return refusal
-    message = f"{refusal.error.message}\nno member of their shards has a copy that it can read:{lines}"
+    message = (
+        f"{refusal.error.message}\nthese servers have the only copies of their shards, and can't read them:{lines}"
+    )
     error = refusal.error.amended(message=message, offers_consent=True)
     if in_pods:
-        hint = (
-            "they can start without keys, so that you can restore a backup, or copy the files from /data/PORT/aside "
-            f"and repair them. If that is what you want: --data allow={HazardKind.LOSES_SHARD}"
+        offer = (
+            "As a last resort, the damaged servers can start without keys, so that you can restore a backup, or copy the "
+            f"files from /data/PORT/aside and repair them. If that is what you want: --data allow={HazardKind.LOSES_SHARD}"
         )
-        return Refusal(error.amended(hint=hint))
-    any_has_copy = any(recovery.leader or recovery.rivals for recovery in recoveries)
-    hint = "It moves the damaged files aside; never repair the only copy in place"
-    return Refusal(error.amended(hint=hint), damaged=slots if any_has_copy else ALL_SLOTS)
+        return replace(refusal, error=error, last_resort=offer)
+    # A member that we could not look at may have all keys of its shard.
+    all_are_lost = all(recovery.unreadable or recovery.lost for recovery in recoveries)
+    offer = (
+        "As a last resort, a restore moves the damaged files aside; never repair the only copy in place. "
+        "With all hosts up,"
+    )
+    return replace(refusal, error=error, last_resort=offer, damaged=ALL_SLOTS if all_are_lost else slots)
 
 
 def with_kept_primary(refusal: Refusal, primary: Member) -> Refusal:
     """Offer to let a primary that is cut off go on, unless the hint names a consent already."""
     if refusal.error.offers_consent:
         return refusal
-    hint = (
-        f"{refusal.error.hint}. If that is not possible now, to keep {primary.name} as the primary, "
-        f"and give up what the unreachable hosts write meanwhile: {_DISCARD}"
-    )
-    return Refusal(refusal.error.amended(hint=hint, offers_consent=True))
+    offer = f"to keep {primary.name} as the primary, and give up what the unreachable hosts write meanwhile: {_DISCARD}"
+    return _with_offer(refusal, offer, refusal.error.message, is_only_way=False)
+
+
+def _with_offer(refusal: Refusal, offer: str, message: str, *, is_only_way: bool) -> Refusal:
+    error = refusal.error
+    if is_only_way and error.offers_consent:  # that offer is for other shards
+        hint = f"{error.hint}. For the other shards, {offer}"
+    elif is_only_way:
+        hint = offer
+    elif error.hint:
+        hint = f"{error.hint}. If that is not possible now, {offer}"
+    else:  # several errors have their hints in the message
+        hint = f"if that is not possible now, {offer}"
+    return replace(refusal, error=error.amended(message=message, hint=hint, offers_consent=True))
+
+
+def _hazard_lines(hazards: Sequence[Hazard]) -> str:
+    return "".join(f"\n- {hazard.code}: {hazard.message}" for hazard in hazards)
 
 
 def _stale(recoveries: Sequence[Recovery]) -> tuple[tuple[SlotSet, float], ...]:
