@@ -55,7 +55,7 @@ class LoadFunctions:
 
 @dataclass(frozen=True, slots=True)
 class SaveSnapshot:
-    """Make a server save restored or moved data to its disk."""
+    """Make a server save its data to its disk, after a restore, a move or an eviction."""
 
     node: Seat
 

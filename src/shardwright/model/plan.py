@@ -12,6 +12,7 @@ from dataclasses import dataclass, field
 from enum import StrEnum
 from typing import TYPE_CHECKING, Generic
 
+from shardwright.model.backup import SaveSnapshot
 from shardwright.model.endpoint import NodeId
 from shardwright.model.hazard_kind import HazardKind
 from shardwright.model.seat import Seat
@@ -223,7 +224,7 @@ class Reset:
 
 @dataclass(frozen=True, slots=True)
 class RewriteAof:
-    """Rewrite the append-only file of an empty node, which still has the keys from before a `Reset`."""
+    """Rewrite the append-only file of a node, because it still has keys from before a `Reset` or an eviction."""
 
     node: Seat
 
@@ -283,6 +284,7 @@ Step = (
     | CancelImport
     | Reset
     | RewriteAof
+    | SaveSnapshot
     | RefreshTimeSeries
     | Restart
     | AdmitPassword

@@ -30,6 +30,8 @@ class StartState:
         storage_loss: why the server would come back without its data files, in words; empty if it keeps them.
         fork_room: bytes that forks can take within all limits of its host and its cgroups; None if unknown.
         refusal: why it would not start with its new file, unless a deploy has prepared the host; else None.
+        oversized: wanted settings that its limit on memory has no room for, until a restart raises that limit.
+        lower_limit: its limit on memory after a restart, in bytes, if that is lower than now; else 0.
     """
 
     pid: int
@@ -45,6 +47,8 @@ class StartState:
     storage_loss: str = ""
     fork_room: int | None = None
     refusal: PlanError | None = None
+    oversized: frozenset[str] = frozenset()
+    lower_limit: int = 0
 
 
 def storage_losses(starts: Mapping[Seat, StartState]) -> dict[Seat, str]:

@@ -159,6 +159,7 @@ def _kind(step: Step) -> str:
         "RestoreSlots": "restore keys",
         "Reset": "reset",
         "RewriteAof": "rewrite the append-only file",
+        "SaveSnapshot": "save a snapshot",
         "RefreshTimeSeries": "refresh time series",
         "Restart": "restart",
         "SetUsers": "set users",

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 
-from shardwright.model import plan, security_steps, sentinel_steps, slot_steps
+from shardwright.model import backup, plan, security_steps, sentinel_steps, slot_steps
 
 KINDS: Mapping[type[plan.Step], str] = {
     plan.Configure: "Configure",
@@ -25,6 +25,7 @@ KINDS: Mapping[type[plan.Step], str] = {
     slot_steps.CancelImport: "CancelImport",
     plan.Reset: "Reset",
     plan.RewriteAof: "RewriteAof",
+    backup.SaveSnapshot: "SaveSnapshot",
     plan.RefreshTimeSeries: "RefreshTimeSeries",
     plan.Restart: "Restart",
     security_steps.AdmitPassword: "AdmitPassword",

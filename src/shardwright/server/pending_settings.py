@@ -5,6 +5,7 @@ the new file with the old settings. Each new one is *pending* until a server has
 
 Two exceptions let a deploy repair servers that it can't ask. A higher `maxmemory` or `maxclients` is never pending. And
 a stopped server, whose old settings may be what keeps it down, waits only for those that could cost it keys.
+Neither covers *held* settings, which wait for a higher limit on memory.
 """
 
 from __future__ import annotations
@@ -30,6 +31,8 @@ BUS_WATCH_SECONDS = 120
 """So long, a host waits for the first server to switch it."""
 VETTED = "*"
 """Among taken settings, it stands for all of which the engine's table alone shows that a server starts with them."""
+WITH_MAXMEMORY = frozenset({"maxmemory", "maxmemory-policy", "maxmemory-clients", "repl-backlog-size"})
+"""These were judged with the new `maxmemory`. Under the old one, they could evict keys or disconnect clients."""
 _NEED_THE_KERNEL = ("mptcp", "repl-mptcp")
 _ADDED = "# pending:"
 """Lists pending settings that have no old line. If the edit is undone, the server that tried them must lose them."""
@@ -57,6 +60,7 @@ class FileChange:
         engine: the engine that reads it at the next start.
         version: the version of that engine, as far as it is known.
         running: whether the server runs.
+        held: settings that keep their old lines, whatever a server has taken.
     """
 
     before: str
@@ -64,6 +68,7 @@ class FileChange:
     engine: Engine
     version: Version | VersionRange
     running: bool
+    held: Collection[str] = ()
 
     def text(self, taken: Collection[str] | None = ()) -> str:
         """The text to write once a server has taken the settings with these names; None: all of them."""
@@ -96,7 +101,7 @@ class FileChange:
         pending = {}
         for name in names:
             old_lines, new_lines = old.get(name, []), new.get(name, [])
-            if old_lines == new_lines or name in released:
+            if old_lines == new_lines or (name in released and name not in self.held):
                 continue
             # These come and go with their module, and a temporary server tries them.
             if "loadmodule" in names and is_module_setting(name):
@@ -128,6 +133,8 @@ class FileChange:
         directive = self._table.get(name)
         if directive is None:
             return self.running
+        if name in self.held:
+            return True
         default = directive.default or ""
         if name in ("maxmemory", "maxclients") and _is_raised(_value(old, default), _value(new, default)):
             return False
@@ -157,6 +164,12 @@ class FileChange:
     @property
     def _table(self) -> Table:
         return tables_in(self.engine.product, self.version)[-1]
+
+
+def awaiting_memory(oversized: frozenset[str], present: int, wanted: int) -> frozenset[str]:
+    """Those of `StartState.oversized` that wait, if `maxmemory` goes from `present` to `wanted`. A lower one only helps."""
+    is_higher = (wanted or math.inf) > (present or math.inf)
+    return oversized if is_higher else oversized - WITH_MAXMEMORY
 
 
 def added_settings(text: str) -> list[str]:

@@ -97,3 +97,20 @@ def test_a_share_below_the_data_needs_consent(local: Local) -> None:
     assert at(port).dbsize() == keys
     succeeds(local, "deploy", "--allow", "evicts-keys")
     assert limit(local, port) == pytest.approx(before / 10, abs=1 << 20)
+
+
+@pytest.mark.parametrize("aof", ["true", pytest.param("false", marks=pytest.mark.long)])
+def test_evicted_keys_leave_the_files_so_that_a_smaller_host_can_load_them(local: Local, aof: str) -> None:
+    cache = ("mode: standalone", f'persistence: {{aof: {aof}, save: ["3600 1"]}}')
+    settings = "settings: {maxmemory: %s, maxmemory-policy: allkeys-lru, maxmemory-eviction-tenacity: 0}"
+    write(local, *cache, settings % "60mb")
+    succeeds(local, "deploy")
+    with at(local.ports[0]) as server:
+        for batch in range(40):
+            server.mset({f"{batch}-{key}": os.urandom(1000) for key in range(1000)})
+        server.save()
+        directory = Path(server.config_get("dir")["dir"])
+    write(local, *cache, settings % "10mb")
+    succeeds(local, "deploy", "--allow", "evicts-keys")
+    loaded = directory.glob("appendonlydir/*" if aof == "true" else "dump.rdb")
+    assert 5 << 20 < sum(file.stat().st_size for file in loaded) < 11 << 20

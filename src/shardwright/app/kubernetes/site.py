@@ -44,7 +44,7 @@ from shardwright.platforms.kubernetes.control.records.password_record import wit
 from shardwright.platforms.kubernetes.control.records.secrets import secret_fields
 from shardwright.platforms.kubernetes.control.records.stored_ca import ca_secret, read_ca
 from shardwright.platforms.kubernetes.control.rollout.accept_logins import secret_with_users
-from shardwright.platforms.kubernetes.control.rollout.pod_memory import gets_lower_limit, refuse_outgrown
+from shardwright.platforms.kubernetes.control.rollout.pod_memory import require_room
 from shardwright.platforms.kubernetes.control.storage.restores import (
     claims_of_pods,
     is_closed,
@@ -54,11 +54,13 @@ from shardwright.platforms.kubernetes.control.storage.restores import (
 from shardwright.platforms.kubernetes.control.storage.unreached_data import pods_with_data, silent_pods
 from shardwright.platforms.kubernetes.control.storage.volumes import has_new_volume, read_claims
 from shardwright.platforms.kubernetes.manifests import pods_of
+from shardwright.platforms.kubernetes.memory_change import lower_limit, refuse_outgrown
 from shardwright.platforms.kubernetes.nodes import NodeImage
 from shardwright.platforms.kubernetes.pod_names import declared_seats, set_name
 from shardwright.platforms.kubernetes.pods import PodState
 from shardwright.platforms.kubernetes.standalone import pods_without_sentinel
 from shardwright.ports import Supervisor
+from shardwright.server.load import ServerLoad
 from shardwright.server.pending_settings import BusSwitch
 from shardwright.server.replies import number, parse_fields, text_of
 from shardwright.server.users import UserLines
@@ -100,6 +102,7 @@ def open_pods(
             environment = _with_certificates(replace(environment, spec=spec), request, api)
         if command is Command.APPLY:
             outside.require_deployed(spec)
+            require_room(spec, read_pods(api, spec.name).values())
         platform = KubernetesPlatform(
             spec,
             api,
@@ -174,16 +177,27 @@ class PodSite:
             raise as_one(refusals)
 
     def _refuse_outgrown_limit(self, rollout: Rollout) -> None:
-        """No replica tries a lower limit on memory for a standalone server."""
+        """Once the template has a lower limit on memory, each pod that is made again gets it."""
         spec = self.platform.spec
-        if not self.platform.needs.alone or not any(gets_lower_limit(spec, pod) for pod in rollout.pods.values()):
+        if not any(lower_limit(spec, pod) for pod in rollout.resized):
             return
-        seats = [seat for seat in self.platform.running() if seat.name in self.platform.places.endpoints]
+        loads = {pod: ServerLoad.of(info) for pod, info in self._memory_info(rollout).items()}
+        present = {*(name for name, pod in rollout.pods.items() if pod.answers), *self.platform.skipped()}
+        refuse_outgrown(spec, loads, {*rollout.names} - present)
+
+    def _memory_info(self, rollout: Rollout) -> dict[PodState, Mapping[str, str]]:
+        """The fields of `INFO` about memory and keys, of each server that answers."""
+        names = {name for name, pod in rollout.pods.items() if pod.answers} - {*self.platform.skipped()}
+        self.platform.look_at(rollout.pods)
+        places = self.platform.places
+        seats = [seat for seat in places.seats if seat.name in names and seat.name in places.endpoints]
         with closing(self.session.transport()) as transport:
-            answers = transport.ask(dict.fromkeys(seats, (("INFO", "memory"),)), timeout=TIMEOUT)
+            answers = transport.ask(dict.fromkeys(seats, (("INFO", "memory", "keyspace"),)), timeout=TIMEOUT)
+        infos: dict[PodState, Mapping[str, str]] = {}
         for seat, answer in answers.items():
             if not isinstance(answer, Silence) and isinstance(answer[0], bytes):
-                refuse_outgrown(spec, seat.name, number(parse_fields(text_of(answer[0])), "used_memory"))
+                infos[rollout.pods[seat.name]] = parse_fields(text_of(answer[0]))
+        return infos
 
     def forecast(self) -> tuple[PlaceForecast, ...]:
         """See `Site.forecast`."""
@@ -347,6 +361,9 @@ class PodSite:
             self.inspect()  # the ConfigMap and the certificate need the addresses
         spec, api = self.session.environment.spec, self.platform.api
         rollout = self.outside.keeping_policy(spec, self._rollout)
+        if rollout.resized:
+            infos = self._memory_info(rollout).values()
+            rollout = replace(rollout, maxmemories=[number(info, "maxmemory") for info in infos])
         if HazardKind.RESTART_LOSES_KEYS in self.session.request.allow:  # these pods restart outside a plan
             restarted = pods_without_sentinel(self.platform.needs, rollout.pods.values())
             self.session.keys.allow(Hazard(HazardKind.RESTART_LOSES_KEYS, pod.name, "") for pod in restarted)

@@ -127,7 +127,7 @@ def _belongs_to_restart(step: Step) -> bool:
 def _with_reason(start: StartState) -> StartState:
     """Defaults that the servers lack are left to a deploy, and hold up no restart."""
     lines = {name: value for name, value in start.lines.items() if name not in FILE_DEFAULTS}
-    return replace(start, reason=REASON, lines=lines)
+    return replace(start, reason=REASON, lines=lines, oversized=frozenset())  # only a deploy sets those
 
 
 @dataclass(frozen=True, slots=True)

@@ -52,7 +52,9 @@ def with_views(state: ClusterState, changed: Mapping[Seat, NodeView]) -> Cluster
     """The state with some views replaced. It keeps what the hosts have told about restarts, addresses and memory."""
     views = {**state.views, **state.resting, **changed}
     seen = merge_views(Observation(views, {**state.silences, **state.absent}), {*state.resting, *state.absent})
-    seen = replace(seen, storage_losses=state.storage_losses, own_settings=state.own_settings)
+    seen = replace(
+        seen, storage_losses=state.storage_losses, own_settings=state.own_settings, restarted=state.restarted
+    )
     return replace(seen, outdated=state.outdated, announce=state.announce, refused=state.refused, memory=state.memory)
 
 

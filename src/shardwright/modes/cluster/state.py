@@ -139,6 +139,7 @@ class ClusterState:
         differing: replicas whose data differs from their primary's, and how.
         storage_losses: servers that would come back from a restart without their data files, and why.
         own_settings: the settings that each server should have beside those of all.
+        restarted: servers that this run has restarted.
         same_program: servers that are known to keep their program at a restart.
     """
 
@@ -160,6 +161,7 @@ class ClusterState:
     differing: Mapping[Seat, str] = field(default_factory=dict)
     storage_losses: Mapping[Seat, str] = field(default_factory=dict)
     own_settings: Mapping[Seat, Mapping[str, str]] = field(default_factory=dict)
+    restarted: frozenset[Seat] = frozenset()
     same_program: frozenset[Seat] = frozenset()
 
     @property

@@ -9,6 +9,7 @@ from __future__ import annotations
 from collections.abc import Collection, Iterator
 from dataclasses import dataclass, replace
 
+from shardwright.model.resize import NO_RESIZE, Resize
 from shardwright.model.seat import Seat
 from shardwright.model.server_modules import Module
 from shardwright.model.servers import HostSettings
@@ -55,6 +56,7 @@ class Topology:
         modules: the modules of every server.
         defaults: see `file_defaults`.
         by_host: see `Servers`.
+        resize: see `Wanted`.
         bundled: whether the engine is the one that comes with shardwright.
         inventory_addresses: the addresses of all servers, if an inventory gave the hosts; otherwise None.
     """
@@ -80,6 +82,7 @@ class Topology:
     moves_replicas: bool = False
     down: frozenset[Seat] = frozenset()
     by_host: tuple[HostSettings, ...] = ()
+    resize: Resize = NO_RESIZE
     forms_quickly: bool = True
 
     def leaving_out(self, hosts: Collection[str]) -> Topology:

@@ -56,6 +56,7 @@ from shardwright.modes.sentinel.switchover import cleanup_phase
 from shardwright.modes.sentinel.topology import PRIORITY, Topology
 from shardwright.modes.sentinel.vanished_servers import vanished_hazards
 from shardwright.modes.settings.leftovers import lost_defaults
+from shardwright.modes.settings.resize import waiting_settings_phase
 from shardwright.modes.settings.setting_hazards import setting_hazards
 from shardwright.modes.settings.setting_trials import buffer_steps, setting_phases, setting_steps, untried_settings
 
@@ -118,6 +119,7 @@ def plan(topology: Topology, state: State) -> Plan:
         *rolled,
         *late,
         *leaving,
+        waiting_settings_phase(topology, state.servers, {*state.outdated, *state.restarted}),
     )
     hazards = (
         *vanished,
@@ -128,7 +130,7 @@ def plan(topology: Topology, state: State) -> Plan:
         *hazards,
         *changed_setting_hazards(topology, state),
     )
-    made = Plan(tuple(phase for phase in phases if phase.steps), hazards, fingerprint)
+    made = Plan(tuple(phase for phase in phases if phase is not None and phase.steps), hazards, fingerprint)
     refuse_older_replicas(made.steps, state.servers, state.outdated)
     refuse_stranding(made.steps, state.followed, state.servers, state.upgraded)
     return made
@@ -253,7 +255,7 @@ def _settings(topology: Topology, state: State, primary: Seat, rolled: Sequence[
     failover = next((step for step in steps_of(rolled) if isinstance(step, Failover)), None)
     lent = {(failover.node, PRIORITY)} if failover is not None else set()
     earlier = {*_buffers(topology, state, primary), *_releases(topology, state, topology.nodes)}
-    differs = [step for step in differs if step not in earlier]
+    differs = [step for step in differs if step not in earlier and step.setting not in topology.resize.waiting]
     untried = untried_settings(differs, asked)
     doubted = {pair for pair in untried if pair[0] in {name for _, name in state.refused}}
     steps = [s for s in differs if (s.node, s.setting) not in lent | state.refused and s.pair not in doubted]

@@ -86,7 +86,11 @@ def _unwatched_hazards(primary: Seat, state: State) -> Iterator[Hazard]:
 
 
 def _restart(topology: Topology, seat: Seat, state: State) -> Phase:
-    return restart_phase(seat, state, rewrite=seat in state.servers and needs_rewrite(topology, state.servers[seat]))
+    view = state.servers.get(seat)
+    if view is None:
+        return restart_phase(seat, state)
+    may_not_fit = view.aof_enabled and seat in topology.resize.shrinking
+    return restart_phase(seat, state, rewrite=may_not_fit or needs_rewrite(topology, view))
 
 
 def restart_phase(seat: Seat, state: State, *, rewrite: bool = False) -> Phase:

@@ -195,6 +195,7 @@ class State:
         unmanaged: servers and Sentinels that no deploy has started. If they are `outdated`, they are taken over.
         storage_losses: servers that would come back from a restart without their data files, and why.
         own_settings: the settings that each server should have beside those of all.
+        restarted: servers that this run has restarted.
         same_program: servers that are known to keep their program at a restart.
     """
 
@@ -210,6 +211,7 @@ class State:
     unmanaged: frozenset[Seat] = frozenset()
     storage_losses: Mapping[Seat, str] = field(default_factory=dict)
     own_settings: Mapping[Seat, Mapping[str, str]] = field(default_factory=dict)
+    restarted: frozenset[Seat] = frozenset()
     same_program: frozenset[Seat] = frozenset()
 
     @property

@@ -14,6 +14,7 @@ from types import MappingProxyType
 
 from shardwright.errors import Problem, SpecError
 from shardwright.model.process import beside
+from shardwright.model.resize import NO_RESIZE, Resize
 from shardwright.model.seat import Seat
 from shardwright.model.server_modules import Module
 from shardwright.model.servers import HostSettings, Settings
@@ -76,6 +77,7 @@ class Topology:
         serverless: the seats that have only a Sentinel, including those that leave.
         defaults: see `file_defaults`.
         by_host: see `Servers`.
+        resize: see `Wanted`.
         bundled: whether the engine is the one that comes with shardwright.
     """
 
@@ -101,6 +103,7 @@ class Topology:
     defaults: tuple[tuple[str, str], ...] = ()
     down: frozenset[Seat] = frozenset()
     by_host: tuple[HostSettings, ...] = ()
+    resize: Resize = NO_RESIZE
     down_sentinels: int = 0
 
     @property

@@ -122,17 +122,20 @@ def dropped_settings(
 ) -> dict[str, str]:
     """Settings that no configuration file has any more, with the engine's defaults. They should have these again.
 
-    Only looks at servers of the wanted product and version. Others are restarted and get the defaults that way.
+    Only looks at servers of the wanted product and version. Others are restarted and get the defaults that way,
+    except for settings that their files keep until all have more memory.
     """
     found: dict[str, str] = {}
     for seat, start in starts.items():
         view = views.get(seat)
         table = table_of(view) if view is not None else None
-        if view is None or table is None or start.replaced or not has_wanted_version(topology, view):
+        if view is None or table is None:
             continue
+        gets_other_engine = start.replaced or not has_wanted_version(topology, view)
+        named = start.named & start.oversized if gets_other_engine else start.named
         known = (*start.lines, *SET_LIVE, BUS, ZONE, *dict((*topology.settings, *topology.live, *topology.defaults)))
         declared = {table.canonical(n) for n in known}
-        for name in {table.canonical(name) for name in start.named} - declared - NO_REASON:
+        for name in {table.canonical(name) for name in named} - declared - NO_REASON:
             directive = table.get(name)
             if directive is not None and (default := with_default_of(view, directive).default) is not None:
                 found[name] = default

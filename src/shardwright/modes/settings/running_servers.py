@@ -177,6 +177,9 @@ def _settings(wanted: Wanted, seat: Seat, server: ObservedServer) -> Iterator[Fi
             message = f"{subject} runs with {name} {found}, wanted {value}; its host is left out of this run"
             hint = "run the deploy for all hosts: a setting is only changed together with its configuration file"
             yield Finding("setting-left-out", Severity.WARNING, subject, message, hint)
+        elif name in wanted.resize.waiting:
+            message = f"{subject} runs with {name} {found}, wanted {value}; that needs the new memory limit in all pods"
+            yield Finding("restart-needed", Severity.WARNING, subject, message, "run a deploy that may restart servers")
         elif is_live(name, server.product, server.version):
             message = f"{subject} runs with {name} {found}, wanted {value}"
             yield Finding("setting-differs", Severity.ERROR, subject, message, "run the deploy again: it sets it live")

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Collection
 from typing import Protocol
 
+from shardwright.model.resize import Resize
 from shardwright.model.seat import Seat
 from shardwright.model.server_modules import Module
 from shardwright.model.servers import Servers
@@ -36,6 +37,10 @@ class Wanted(Servers, Protocol):
     @property
     def left_out(self) -> Collection[Seat]:
         """Servers whose files this run does not write."""
+
+    @property
+    def resize(self) -> Resize:
+        """The limits on memory that change. It is empty until a run has asked the platform."""
 
     @property
     def modules(self) -> tuple[Module, ...]:

@@ -23,20 +23,23 @@ class PendingFiles:
     Attributes:
         before: the shared file before the deploy.
         stopped: the pods whose servers did not run then.
-        restarting: the pods that the plan restarts. They get all settings.
+        restarting: the pods that the plan restarts. They get all settings that are not `held`.
         taken: see `FileChange.text`.
+        held: the settings that no file gets while a pod has too little memory for them.
     """
 
     before: str
     stopped: frozenset[str]
     restarting: frozenset[str] = frozenset()
     taken: frozenset[str] | None = frozenset()
+    held: frozenset[str] = frozenset()
 
     def texts(self, spec: ClusterSpec, wanted: str) -> dict[str, str]:
         """The configuration files for the ConfigMap, by name."""
         assert spec.kubernetes is not None
         version = version_of_image(spec.kubernetes.image) or VersionRange.parse(spec.engine.version)
-        change = FileChange(self.before, wanted, engine_of(spec.engine.product.value), version, running=True)
+        engine = engine_of(spec.engine.product.value)
+        change = FileChange(self.before, wanted, engine, version, running=True, held=self.held)
         shared = change.text(self.taken)
         by_pod = dict.fromkeys(self.stopped, replace(change, running=False).text(self.taken))
         by_pod |= dict.fromkeys(self.restarting, change.text(None))

@@ -29,7 +29,7 @@ HOPELESS = {
     "CreateContainerError": "kubectl describe pod {pod}",
     "CrashLoopBackOff": "fix the error that the server reports;  kubectl logs {pod} -c server  has more",
     "RunContainerError": "kubectl describe pod {pod}",
-    "OOMKilled": "raise kubernetes.resources.limits.memory, or lower settings.maxmemory",
+    "OOMKilled": "raise kubernetes.resources.limits.memory: a server loads all keys in its files, whatever its maxmemory",
     "FailedCreate": "the namespace's rules refuse the pod: change them, or cluster.yml (for user IDs: "
     "kubernetes.securityContext)",
 }

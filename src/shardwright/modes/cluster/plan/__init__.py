@@ -12,7 +12,8 @@ The order of the phases keeps the data safe:
    servers.
 4. Copy functions, then move slots. The new owners have their replicas by then.
 5. Make drained nodes replicas, remove spares, and forget nodes that are gone.
-6. Change settings on one server, then on the others. Then restart the servers that need it.
+6. Change settings on one server, then on the others. Then restart the servers that need it. Settings that need
+   the memory of new pods come last.
 7. Move primaries to other nodes, if needed.
 
 Servers move keys only while the cluster is ok, so an open slot with keys is closed after the join.
@@ -60,6 +61,7 @@ from shardwright.modes.cluster.topology import Topology
 from shardwright.modes.replication.consent import require_consent
 from shardwright.modes.replication.older_replicas import refuse_older_replicas, refuse_stranding
 from shardwright.modes.replication.takeover import takeover_hazards
+from shardwright.modes.settings.resize import waiting_settings_phase
 from shardwright.modes.settings.setting_hazards import setting_hazards
 
 __all__ = ["Assignment", "assign", "plan", "require_consent", "still_settling"]
@@ -146,6 +148,7 @@ def _phases(topology: Topology, state: ClusterState) -> tuple[list[Phase | None]
         forget_phase(topology, state),
         *settings_phases(topology, state, assignment, (prepare, feeding, electable, succeed, room)),
         *rolled.phases,
+        waiting_settings_phase(topology, state.views, {*state.outdated, *state.restarted}),
         *failover_phases(topology, state, rolled),
     ]
     restarts = (*takeover_hazards(phases), *rolled.hazards)

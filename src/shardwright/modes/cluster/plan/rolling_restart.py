@@ -92,6 +92,7 @@ def restart_idle_phase(topology: Topology, state: ClusterState) -> Phase | None:
 def _restart_step(topology: Topology, node: Seat, state: ClusterState) -> Restart:
     view = state.nodes[node].view
     rewrite = may_have_damaged_aof(view) or needs_rewrite(topology, view)
+    rewrite = rewrite or (view.aof_enabled and node in topology.resize.shrinking)
     takes_over = node in state.unmanaged
     rewrite = rewrite or (takes_over and may_have_foreign_commands(view))
     return Restart(node, "; ".join(state.outdated[node]), after_rewrite=rewrite, takes_over=takes_over)

@@ -35,7 +35,7 @@ def settings_phases(
         step
         for node in topology.nodes
         for step in setting_steps(node, state.nodes[node].view, _wanted(topology, state, state.nodes[node]))
-        if step not in earlier
+        if step not in earlier and step.setting not in topology.resize.waiting
     ]
     asked = [node for node in topology.nodes if node not in topology.left_out]
     untried = untried_settings(differs, {node: state.nodes[node].view for node in asked})

@@ -24,6 +24,7 @@ from shardwright.server.limits import NEARLY, evictable_keys, memory_limit
 
 FULL = 0.8
 """Share of a target's `maxmemory` that keys may take which it can't evict. If a source is fuller, up to `NEARLY`."""
+_MEMORY_FIRST = "the higher maxmemory needs new pods: deploy it with the old number of shards first, then change that"
 
 
 @dataclass(slots=True)
@@ -59,6 +60,7 @@ def eviction_hazards(moves: Sequence[Move], topology: Topology, state: ClusterSt
     Raises:
         PlanError: ``target-lacks-memory``.
     """
+    awaits_memory = "maxmemory" in topology.resize.waiting
     for target, forecast in _forecasts(moves, topology, state).items():
         limit = _limit(topology, state, target)
         if not limit or not forecast.data:
@@ -69,13 +71,16 @@ def eviction_hazards(moves: Sequence[Move], topology: Topology, state: ClusterSt
         lasting = total - evictable * key_size
         share = min(NEARLY, max(FULL, forecast.fullest_source))
         if evictable < forecast.keys and lasting > share * limit:
-            raise _lacks_memory(target, lasting, limit, share)
+            error = _lacks_memory(target, lasting, limit, share)
+            raise error.amended(hint=_MEMORY_FIRST) if awaits_memory else error
         if total > limit:
             keys = round(min(evictable, (total - limit) / key_size)) or 1
             text = (
                 f"{target} would hold about {size(round(total))} after the move, and its maxmemory is {size(limit)}: "
                 f"it evicts about {count(keys, 'key')}"
             )
+            if awaits_memory:
+                text += f" ({_MEMORY_FIRST})"
             yield target, Hazard(HazardKind.EVICTS_KEYS, str(target), text)
 
 
@@ -106,6 +111,8 @@ def _limit(topology: Topology, state: ClusterState, seat: Seat) -> int:
     found = memory_limit(state.nodes[seat].view.settings)
     wanted = bytes_of(settings_on(topology, seat.host).get("maxmemory", ""))
     if wanted is None or seat in topology.left_out or (seat, "maxmemory") in state.refused:
+        return found
+    if "maxmemory" in topology.resize.waiting:
         return found
     return max(found, wanted) if found and wanted else 0
 

@@ -40,7 +40,9 @@ from shardwright.modes.sentinel.sentinel_users import sent_login
 from shardwright.modes.sentinel.state import State, unlinked
 from shardwright.modes.sentinel.topology import PRIORITY, Topology
 from shardwright.modes.settings.control.read_restart_needs import RestartNeeds
+from shardwright.modes.settings.control.shrink_files import await_fitting_data, shrink_files
 from shardwright.modes.settings.control.watch_first_server import SettingsTrial
+from shardwright.modes.settings.evictions import shrink_phase
 from shardwright.modes.settings.leftovers import leftovers
 from shardwright.server.commands import REWRITE_CONFIGURATION
 from shardwright.server.error_replies import RefusalReason, reason_of
@@ -79,11 +81,16 @@ class PhaseRunner:
         with self.context.frame.running(phase, stepwise=True) as progress:
             if reason := self._send_and_wait(phase, before, progress):
                 progress.give_up(reason)
+                return
+        if repair := shrink_phase(phase, before.servers, before.links):
+            with self.context.frame.running(repair):
+                shrink_files(repair, self.context)
 
     def _send_and_wait(self, phase: Phase, before: State, progress: PhaseProgress) -> str:
         """Returns why the phase is given up for a new plan; empty if it has ended."""
         require_routes(phase, before, self.context)
         restarts = [step for step in phase.steps if isinstance(step, Restart)]
+        await_fitting_data(restarts, self.topology.resize, self.context)
         doubtful = {step.node: step for step in restarts if step.after_rewrite}
         if doubtful and (failed := rewrite_aofs([*doubtful], phase, self.context)):
             raise _refused(phase, {doubtful[seat]: why for seat, why in failed.items()})
@@ -102,6 +109,7 @@ class PhaseRunner:
         done.update(phase.steps)  # recorded before they are sent, so that an interrupted run reports them
         if restarts and self.context.supervisor is not None:
             restart(restarts, before.servers, self.context.supervisor, self.context)
+            self.known.restarted.update(step.node for step in restarts)
         refused = self._send([step for step in phase.steps if not isinstance(step, Restart)], phase, before)
         done -= refused.keys()
         if refused and all(self._taken_at_start(step, why) for step, why in refused.items()):

@@ -15,6 +15,7 @@ from shardwright.modes.sentinel.state import SentinelView, State
 from shardwright.modes.sentinel.topology import Topology
 from shardwright.modes.settings.control import read_restart_needs as shared
 from shardwright.modes.settings.due_defaults import due_by_host
+from shardwright.modes.settings.resize import resize_of
 from shardwright.modes.settings.restart_needs import (
     has_wanted_version,
     is_same_process,
@@ -52,6 +53,7 @@ class RestartNeeds(shared.RestartNeeds):
             own_settings=self.own_settings,
             same_program=self.same_program,
         )
+        state = replace(state, restarted=frozenset(self.restarted))
         return replace(state, outdated=outdated, refused=frozenset(self.refused), memory=self.memory)
 
     def _reasons(self, topology: Topology, seat: Seat, view: SentinelView, start: StartState) -> tuple[str, ...]:
@@ -78,6 +80,7 @@ def restart_needs(topology: Topology, state: State, context: RunContext) -> tupl
         return topology, state, RestartNeeds()
     default, starts, told = shared.ask_hosts(topology, state.servers, context.supervisor, context.transport)
     topology = replace(topology, by_host=due_by_host(topology, state.servers, starts, dict(default)))
+    topology = replace(topology, resize=resize_of(state.servers, starts))
     if default:
         topology = replace(topology, settings=(*topology.settings, *default))
         state = observe(topology, context.transport)

@@ -39,11 +39,13 @@ class RestartNeeds:
         starts: how each server was started.
         told: the settings that servers run with.
         refused: servers and settings that they refused to change live.
+        restarted: servers that the run has restarted.
     """
 
     starts: Mapping[Seat, StartState] = field(default_factory=dict)
     told: Mapping[Seat, Mapping[str, str]] = field(default_factory=dict)
     refused: set[tuple[Seat, str]] = field(default_factory=set)
+    restarted: set[Seat] = field(default_factory=set)
 
     def outdated(self, topology: Wanted, views: Mapping[Seat, ObservedServer]) -> dict[Seat, tuple[str, ...]]:
         """The servers that need a restart, with the reasons as text."""
@@ -55,6 +57,8 @@ class RestartNeeds:
                     reasons += tuple(
                         f"it refused to change {name} live" for e, name in sorted(self.refused) if e == seat
                     )
+                elif (start.oversized or start.lower_limit) and seat not in self.restarted:
+                    reasons = ("it may still have its old limit on memory",)  # a container restarts within its pod
                 if reasons:
                     found[seat] = reasons
         return found

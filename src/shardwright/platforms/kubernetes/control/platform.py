@@ -64,7 +64,7 @@ from shardwright.platforms.kubernetes.control.records.lease import LeaseLock
 from shardwright.platforms.kubernetes.control.records.reconciler_status import has_release, reconciler_findings
 from shardwright.platforms.kubernetes.control.rollout.added_fields import added_fields
 from shardwright.platforms.kubernetes.control.rollout.apply_manifests import ObjectChange, compare, rows_of, write
-from shardwright.platforms.kubernetes.control.rollout.coming_restarts import OLD_TEMPLATE, coming_restarts
+from shardwright.platforms.kubernetes.control.rollout.coming_restarts import coming_restarts, restart_reason
 from shardwright.platforms.kubernetes.control.rollout.image_settings import rejected_by_image
 from shardwright.platforms.kubernetes.control.rollout.outdated_pods import relabel_pods
 from shardwright.platforms.kubernetes.control.rollout.pod_memory import (
@@ -72,6 +72,7 @@ from shardwright.platforms.kubernetes.control.rollout.pod_memory import (
     pod_fork_findings,
     refuse_low_default,
     refuse_low_limits,
+    resized_pods,
 )
 from shardwright.platforms.kubernetes.control.rollout.refused_changes import (
     refuse_other_ca,
@@ -118,6 +119,7 @@ from shardwright.platforms.kubernetes.manifests import (
     tls_secret,
     wanted_members,
 )
+from shardwright.platforms.kubernetes.memory_change import fitted_to_limits
 from shardwright.platforms.kubernetes.module_pods import unloaded_findings
 from shardwright.platforms.kubernetes.nodes import unchecked_nodes
 from shardwright.platforms.kubernetes.pending_files import PendingFiles
@@ -160,6 +162,8 @@ class Rollout:
         surplus: the pods that start only to be emptied. The deploy goes on without those that can't run.
         adopting: the pods that may take over the data of others.
         lost: the members on nodes that are fenced, overdue or drained.
+        resized: see `resized_pods`.
+        maxmemories: those of the running servers, if pods are resized.
     """
 
     pods: Mapping[str, PodState]
@@ -170,6 +174,8 @@ class Rollout:
     surplus: Sequence[str]
     adopting: Sequence[str]
     lost: Sequence[LostMember]
+    resized: Sequence[PodState] = ()
+    maxmemories: Collection[int] = ()
 
     def missing_objects(self, new: Collection[str]) -> list[Manifest]:
         """The objects that it creates, except those for these `new` pods. Somebody may have deleted them."""
@@ -291,13 +297,11 @@ class KubernetesPlatform:
         if not self.restarts and not self.ends_servers:
             return None
         text = public_configuration(self.spec, self.processes)
-        image = pods_of(self.spec).image
         stale = partial(stale_containers, self.api, self.spec, self.needs, [process.name for process in self.processes])
         return PodSupervisor(
             self.api,
             self.wait,
-            self.spec.name,
-            image,
+            self.spec,
             text,
             lambda: self._named,
             self.places,
@@ -370,7 +374,8 @@ class KubernetesPlatform:
 
         It first writes the final ConfigMap, which has no address of these pods, and the wanted `appendonly`.
         """
-        wanted = self._manifests(wanted_members(self.spec))
+        held = self._pending if self._pending is not None and self._pending.held else None
+        wanted = self._manifests(wanted_members(self.spec), pending=held)
         if self._appendonly or pods_of(self.spec).expose:
             self._write(m for m in wanted if m.kind == "ConfigMap")
         # A surplus pod is still a member, so it may have data. While members are down, no run empties one.
@@ -455,8 +460,7 @@ class KubernetesPlatform:
             return []
         revisions, lines = read_revisions(self.api, self.spec.name), []
         for pod in (rollout.pods[name] for name in self._pod_names if name in rollout.pods):
-            old = revisions.get(pod.shard, pod.revision) != pod.revision
-            if not pod.leaving and (reason := self._coming.get(pod.name, OLD_TEMPLATE if old else "")):
+            if not pod.leaving and (reason := restart_reason(pod, revisions, self._coming)):
                 lines.append(f"restart Pod {pod.name}: {reason}")
         return lines
 
@@ -649,8 +653,9 @@ class KubernetesPlatform:
         adopting = adopting_pods(names, pods, self.allowed)
         objects = (*changed_claims(self.spec, claims), *with_volume_consent(made, adopting))
         changes = compare(self.api, objects, self.allowed)
+        restarts = coming_restarts(self.api, self.spec, self.needs, changes, pods.values())
         with collected(refusals):
-            self._refuse_low_memory(pods, made, changes)
+            self._refuse_low_memory(pods, made, restarts)
         lost = lost_members(self.api, self.spec, pods, claims, self.allowed)
         unfenced = [member for member in lost if member.may_run and not member.overdue]
         if refusal := missing_fence([member for member in unfenced if member.name not in self.skipped()]):
@@ -661,14 +666,17 @@ class KubernetesPlatform:
         replaced = (*fenced, *failing, *pods_without_sentinel(self.needs, pods.values()))
         if refusal := missing_consent([*replacement_hazards(replaced, pods, claims)], self.allowed, "the deploy"):
             raise refusal
-        return Rollout(pods, claims, made, changes, names, surplus, adopting, lost)
+        return Rollout(pods, claims, made, changes, names, surplus, adopting, lost, self._resized(pods, restarts))
+
+    def _resized(self, pods: Mapping[str, PodState], restarts: Mapping[str, str]) -> Sequence[PodState]:
+        members = [pods[name] for name in self._living(self._pod_names) if name in pods]
+        return resized_pods(self.api, self.spec, members, restarts)
 
     def _refuse_low_memory(
-        self, pods: Mapping[str, PodState], made: Sequence[Manifest], changes: Sequence[ObjectChange]
+        self, pods: Mapping[str, PodState], made: Sequence[Manifest], restarts: Mapping[str, str]
     ) -> None:
         """Judge the limit that new pods would get, and the limits of the pods that stay as they are."""
         refuse_low_default(self.api, self.spec, next(m for m in made if m.kind == "StatefulSet"))
-        restarts = coming_restarts(self.api, self.spec, self.needs, changes, pods.values())
         staying = [pods[name] for name in self._pod_names if name in pods and not restarts.get(name)]
         refuse_low_limits(self.spec, staying, partial(read_revisions, self.api, self.spec.name))
 
@@ -730,6 +738,8 @@ class KubernetesPlatform:
         running = {name for name, pod in rollout.pods.items() if pod.answers}
         running -= {pod.name for pod in pods_without_sentinel(self.needs, rollout.pods.values())}
         pending = PendingFiles(self._deployed, frozenset({*rollout.names, *rollout.surplus} - running))
+        used = {*rollout.pods, *pods_with_data(self.spec.name, rollout.claims)}
+        pending = fitted_to_limits(pending, self.spec, rollout.resized, rollout.maxmemories, used)
         if self._server_files(pending) == self._server_files(None):
             return rollout
         self._pending = pending
@@ -746,8 +756,13 @@ class KubernetesPlatform:
     def save_settings(self, names: Collection[str] | None) -> None:
         """Write the pending settings with these names, or all, into the ConfigMap."""
         pending = self._pending
-        if pending is not None and pending.taken is not None:
-            self._advance(replace(pending, taken=None if names is None else pending.taken.union(names)))
+        if pending is None:
+            return
+        if pending.taken is not None:
+            pending = replace(pending, taken=None if names is None else pending.taken.union(names))
+        if pending.held and not self._resized(read_pods(self.api, self.spec.name), {}):
+            pending = replace(pending, held=frozenset())
+        self._advance(pending)
 
     def _before_restart(self, pods: Collection[str]) -> None:
         mark_restarting(self.api, pods)

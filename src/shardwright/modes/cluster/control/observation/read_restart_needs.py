@@ -9,6 +9,7 @@ from shardwright.modes.cluster.state import ClusterState
 from shardwright.modes.cluster.topology import Topology
 from shardwright.modes.settings.control import read_restart_needs as shared
 from shardwright.modes.settings.due_defaults import due_by_host
+from shardwright.modes.settings.resize import resize_of
 from shardwright.modes.settings.restart_needs import reasons_by_view
 from shardwright.ports import Supervisor, Transport
 
@@ -35,6 +36,7 @@ class RestartNeeds(shared.RestartNeeds):
             own_settings=self.own_settings,
             same_program=self.same_program,
         )
+        state = replace(state, restarted=frozenset(self.restarted))
         return replace(state, outdated=outdated, announce=announce, refused=refused, memory=self.memory)
 
 
@@ -51,6 +53,7 @@ def restart_needs(
         return topology, RestartNeeds()
     default, starts, told = shared.ask_hosts(topology, state.views, supervisor, transport)
     by_host = due_by_host(topology, state.views, starts, dict(default))
+    topology = replace(topology, resize=resize_of(state.views, starts))
     return replace(topology, settings=(*topology.settings, *default), by_host=by_host), RestartNeeds(starts, told)
 
 

@@ -36,6 +36,8 @@ from shardwright.modes.replication.control.restart import restart, restart_error
 from shardwright.modes.replication.control.save_files import rewrite_aofs, with_old_aofs
 from shardwright.modes.replication.observed_server import ObservedServer
 from shardwright.modes.run_context import RunContext
+from shardwright.modes.settings.control.shrink_files import await_fitting_data, shrink_files
+from shardwright.modes.settings.evictions import shrink_phase
 from shardwright.server.error_replies import RefusalReason
 
 
@@ -65,7 +67,12 @@ class PhaseRunner:
         if await_saved(self._relied_on(phase, before), self.context):
             return None
         with self.context.frame.running(phase, stepwise=True) as progress:
-            return self._send_and_wait(phase, before, progress, last=last)
+            after = self._send_and_wait(phase, before, progress, last=last)
+        if repair := shrink_phase(phase, before.views, before.links):
+            with self.context.frame.running(repair):
+                shrink_files(repair, self.context)
+            return None
+        return after
 
     def _relied_on(self, phase: Phase, before: ClusterState) -> dict[Seat, ObservedServer]:
         """The servers that must have their copies on disk before this phase."""
@@ -119,6 +126,7 @@ class PhaseRunner:
         steps = [step for step in phase.steps if isinstance(step, Restart)]
         if not steps or self.context.supervisor is None:
             return ""
+        await_fitting_data(steps, self.topology.resize, self.context)
         doubtful = {step.node: step for step in steps if step.after_rewrite}
         if failed := rewrite_aofs(list(doubtful), phase, self.context):
             raise refused_error(phase, [Refusal(doubtful[node], why) for node, why in failed.items()])
@@ -126,6 +134,7 @@ class PhaseRunner:
             return changed
         sending.record_restarts(steps)
         restart(steps, before.views, self.context.supervisor, self.context)
+        self.known.restarted.update(step.node for step in steps)
         return ""
 
     def _require_bus(self, phase: Phase, before: ClusterState) -> None:

@@ -46,6 +46,12 @@ def coming_restarts(
     return found
 
 
+def restart_reason(pod: PodState, revisions: Mapping[str, str], coming: Mapping[str, str]) -> str:
+    """Why a pod restarts, by the newest revision of each shard and the `coming_restarts`; empty if it does not."""
+    is_old = revisions.get(pod.shard, pod.revision) != pod.revision
+    return coming.get(pod.name, OLD_TEMPLATE if is_old else "")
+
+
 def _read_at_start(spec: ClusterSpec, needs: Needs, changes: Sequence[ObjectChange]) -> Iterator[str]:
     """The reasons that `stale_containers` will find."""
     for change in changes:

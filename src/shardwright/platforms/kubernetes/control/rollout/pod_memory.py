@@ -2,14 +2,17 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection, Iterator, Mapping
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
 
-from shardwright.engines.values import bytes_of
 from shardwright.errors import PlanError
+from shardwright.model.option_words import ENVIRONMENT
 from shardwright.model.report import Finding, Report, Severity
 from shardwright.platforms.kubernetes.control.client.api import Api, if_allowed
+from shardwright.platforms.kubernetes.control.pods.watch_pods import read_revisions
 from shardwright.platforms.kubernetes.control.rollout.apply_manifests import as_applied
+from shardwright.platforms.kubernetes.control.rollout.coming_restarts import OLD_TEMPLATE, restart_reason
 from shardwright.platforms.kubernetes.manifests import Manifest, pods_of
+from shardwright.platforms.kubernetes.memory_change import lower_limit, maxmemory_of, oversized_settings, saves
 from shardwright.platforms.kubernetes.pods import PodState, memory_limit, server_container
 from shardwright.server.fork_memory import Limit, MemoryRoom, fork_findings, members
 from shardwright.spec.memory_room import fitting_maxmemory, most
@@ -36,7 +39,7 @@ def refuse_low_default(api: Api, spec: ClusterSpec, stateful_set: Manifest) -> N
 
 
 def refuse_low_limits(
-    spec: ClusterSpec, pods: Collection[PodState], read_revisions: Callable[[], Mapping[str, str]]
+    spec: ClusterSpec, pods: Collection[PodState], get_revisions: Callable[[], Mapping[str, str]]
 ) -> None:
     """Refuse a `maxmemory` that does not fit these pods. Leaves out pods of old templates, because a deploy replaces them.
 
@@ -44,30 +47,29 @@ def refuse_low_limits(
         PlanError: ``pod-memory-low``.
     """
     small = [pod for pod in pods if _too_low(spec, pod.memory) and not pod.leaving]
-    revisions = read_revisions() if small else {}
-    for pod in small:
-        if revisions.get(pod.shard) == pod.revision:
-            text = _shortage(spec, f"the server of {pod.name} has", pod.memory)
-            raise PlanError("pod-memory-low", text, hint=_remedy(spec, pod.memory))
+    revisions = get_revisions() if small else {}
+    require_room(spec, [pod for pod in small if revisions.get(pod.shard) == pod.revision])
 
 
-def gets_lower_limit(spec: ClusterSpec, pod: PodState) -> bool:
-    """Whether a running server must load its data under a lower limit, and no `maxmemory` says that it fits."""
-    limit = pods_of(spec).memory
-    is_lower = limit > 0 and (not pod.memory or limit < pod.memory)
-    return is_lower and pod.answers and _saves(spec) and not _maxmemory(spec)
-
-
-def refuse_outgrown(spec: ClusterSpec, pod: str, used: int) -> None:
-    """Refuse a limit under which a server could not start again. `used` is its memory in bytes.
+def require_room(spec: ClusterSpec, pods: Iterable[PodState]) -> None:
+    """Refuse a `maxmemory` that does not fit these pods, which keep their limits.
 
     Raises:
         PlanError: ``pod-memory-low``.
     """
-    limit = pods_of(spec).memory
-    if used > limit:
-        text = f"{pod} uses {used:,} bytes, and could not load its data under the new limit of {limit:,}"
-        raise PlanError("pod-memory-low", text, hint="raise kubernetes.resources.limits.memory, or delete keys first")
+    for pod in pods:
+        if _too_low(spec, pod.memory) and not pod.leaving:
+            text = _shortage(spec, f"the server of {pod.name} has", pod.memory)
+            raise PlanError("pod-memory-low", text, hint=_remedy(spec, pod.memory))
+
+
+def resized_pods(
+    api: Api, spec: ClusterSpec, pods: Iterable[PodState], coming: Mapping[str, str]
+) -> tuple[PodState, ...]:
+    """The pods that a deploy replaces, and whose limit matters until then. `coming`: see `coming_restarts`."""
+    differing = [pod for pod in pods if oversized_settings(spec, pod) or lower_limit(spec, pod)]
+    revisions = read_revisions(api, spec.name) if differing else {}
+    return tuple(pod for pod in differing if restart_reason(pod, revisions, coming) == OLD_TEMPLATE)
 
 
 def memory_findings(spec: ClusterSpec, pods: Collection[PodState]) -> Iterator[Finding]:
@@ -77,10 +79,10 @@ def memory_findings(spec: ClusterSpec, pods: Collection[PodState]) -> Iterator[F
         who = f"the server of each of {', '.join(names)} has"
         if _too_low(spec, limit):
             yield Finding("pod-memory-low", Severity.ERROR, names[0], _shortage(spec, who, limit), _remedy(spec, limit))
-        elif _maxmemory(spec) * 100 > limit * most(saves=_saves(spec)):
+        elif maxmemory_of(spec) * 100 > limit * most(saves=saves(spec)):
             text = _shortage(spec, who, limit)
             yield Finding("pod-memory-low", Severity.WARNING, names[0], text, _remedy(spec, limit))
-        elif not _maxmemory(spec):
+        elif not maxmemory_of(spec):
             text = f"{who} a limit of {limit:,} bytes that cluster.yml does not set, and no maxmemory"
             yield Finding("pod-memory-low", Severity.WARNING, names[0], text, _remedy(spec, limit))
     for pod in pods:
@@ -99,24 +101,20 @@ def pod_fork_findings(report: Report, pods: Mapping[str, PodState]) -> Iterator[
     return fork_findings(report, rooms)
 
 
-def _maxmemory(spec: ClusterSpec) -> int:
-    return next((bytes_of(value) or 0 for name, value in spec.settings if name.lower() == "maxmemory"), 0)
-
-
-def _saves(spec: ClusterSpec) -> bool:
-    return spec.persistence.aof or bool(spec.persistence.save)
-
-
 def _too_low(spec: ClusterSpec, limit: int) -> bool:
     """Whether the kernel would kill a server before it is full."""
-    return 0 < limit < _maxmemory(spec)
+    return 0 < limit < maxmemory_of(spec)
 
 
 def _shortage(spec: ClusterSpec, who: str, limit: int) -> str:
-    share = most(saves=_saves(spec))
-    return f"{who} a limit of {limit:,} bytes, and maxmemory is {_maxmemory(spec):,}; wanted at most {share} % of the limit"
+    share, maxmemory = most(saves=saves(spec)), maxmemory_of(spec)
+    return f"{who} a limit of {limit:,} bytes, and maxmemory is {maxmemory:,}; wanted at most {share} % of the limit"
 
 
 def _remedy(spec: ClusterSpec, limit: int) -> str:
-    fitting = fitting_maxmemory(limit, 1, saves=_saves(spec))
+    if limit < pods_of(spec).memory:
+        return (
+            f"shardwright deploy {ENVIRONMENT}  replaces old pods; if new ones get this limit, too, a webhook sets it"
+        )
+    fitting = fitting_maxmemory(limit, 1, saves=saves(spec))
     return "set kubernetes.resources.limits.memory" + (f", or write settings.maxmemory: {fitting}" if fitting else "")

@@ -13,11 +13,14 @@ from shardwright.platforms.kubernetes.control.client.api import Api
 from shardwright.platforms.kubernetes.control.own_objects import read_objects
 from shardwright.platforms.kubernetes.control.pods.look_pods import Places
 from shardwright.platforms.kubernetes.control.pods.watch_pods import PodWait, read_pods, read_revisions
-from shardwright.platforms.kubernetes.control.rollout.coming_restarts import OLD_TEMPLATE
+from shardwright.platforms.kubernetes.control.rollout.coming_restarts import OLD_TEMPLATE, restart_reason
+from shardwright.platforms.kubernetes.manifests import pods_of
+from shardwright.platforms.kubernetes.memory_change import lower_limit, oversized_settings
 from shardwright.platforms.kubernetes.pods import PodState
 from shardwright.platforms.kubernetes.terminating_claims import claim_losses
 from shardwright.server.start_lines import start_lines
 from shardwright.spec.checks.expose import ENDPOINT_TYPE
+from shardwright.spec.model import ClusterSpec
 
 
 class PodSupervisor:
@@ -26,8 +29,7 @@ class PodSupervisor:
     Args:
         api: the API, with the namespace of the cluster.
         wait: waits for pods.
-        cluster: name of the cluster.
-        image: the image that the pods should have.
+        spec: the `cluster.yml`.
         configuration: the new configuration of the servers, without passwords.
         named: gives the settings in the previous configuration. Those that were removed return to their defaults.
         places: the addresses that the servers announce. A server only gets a new address when it starts.
@@ -41,8 +43,7 @@ class PodSupervisor:
         self,
         api: Api,
         wait: PodWait,
-        cluster: str,
-        image: str,
+        spec: ClusterSpec,
         configuration: str,
         named: Callable[[], Collection[str]],
         places: Places,
@@ -53,7 +54,8 @@ class PodSupervisor:
     ) -> None:
         self._before_restart = before_restart
         self._stale, self._withdraw, self._coming = stale, withdraw, coming or {}
-        self._api, self._wait, self._cluster, self._image = api, wait, cluster, image
+        self._api, self._wait, self._spec = api, wait, spec
+        self._cluster, self._image = spec.name, pods_of(spec).image
         self._lines, self._named, self._places = start_lines(configuration), named, places
 
     def started(self) -> Mapping[Seat, StartState]:
@@ -72,9 +74,9 @@ class PodSupervisor:
         for pod in pods:
             if pod.name not in self._places.endpoints:
                 continue
-            old = revisions.get(pod.shard, pod.revision) != pod.revision
-            reason = self._coming.get(pod.name, OLD_TEMPLATE if old else "")
-            if reason == OLD_TEMPLATE and not pod.has_image(self._image):  # `replaced` says more
+            reason = restart_reason(pod, revisions, self._coming)
+            is_old = reason == OLD_TEMPLATE
+            if is_old and not pod.has_image(self._image):  # `replaced` says more
                 reason = ""
             lines = {**self._lines, "cluster-announce-ip": self._places.endpoints[pod.name].host}
             outer = self._places.announcements.get(pod.name, {})
@@ -86,6 +88,8 @@ class PodSupervisor:
                 named=frozenset((*lines, *self._named(), *([ENDPOINT_TYPE] if outer else []))),
                 reason=reason or stale.get(pod.name, ""),
                 storage_loss="its pod has no volume claim" if pod.empty_dir else losses.get(pod.name, ""),
+                oversized=oversized_settings(self._spec, pod) if is_old else frozenset(),
+                lower_limit=lower_limit(self._spec, pod) if is_old else 0,
             )
         return found
 
