@@ -71,7 +71,7 @@ def deploy(environment, allowed, progress, **_):
     if refusal := missing_consent((Hazard("moves-most-slots", "cache", "most slots move"),), allowed, "the deploy"):
         raise refusal
     shards = [SimpleNamespace(primary=None, replicas=[None])] * 4
-    fields = dict(findings=(), shards=shards, sentinels=None, slots_served=16384)
+    fields = dict(findings=(), shards=shards, sentinels=None, slots_served=16384, missing=())
     report = make_dataclass("Report", fields)(**fields)
     return reconciler.Deployed(report, (), frozenset(f"pvc-{n}" for n in range(8)), frozenset())
 
@@ -197,9 +197,11 @@ def helm_release(project):
             if (method, path) != ("PATCH", status):
                 return plain(method, path, body)
             old = there.objects[status]
-            meta = old["metadata"] | {"labels": old["metadata"]["labels"] | body["metadata"]["labels"]}
-            new = there.put(status, old | {"metadata": meta, "data": old["data"] | body["data"]})
-            seen[body["data"].get("phase")] = json.dumps(new, indent=1) + "\n"
+            meta, data = dict(old["metadata"]), body.get("data", {})
+            for field in body["metadata"].keys() & {"labels", "annotations"}:
+                meta[field] = meta.get(field, {}) | body["metadata"][field]
+            new = there.put(status, old | {"metadata": meta, "data": old["data"] | data})
+            seen[data.get("phase")] = json.dumps(new, indent=1) + "\n"
             return 200, new
 
         there.answer = answer
@@ -224,7 +226,7 @@ def helm_release(project):
         reconcile(lambda: "Blocked" in seen)
         consent = re.search(r"moves-most-slots@\w+", seen.pop("Blocked"))[0]
         reconcile(lambda: "Blocked" in seen, f"--allow={consent}")  # one deploy uses it, and the next lacks it
-        there.objects[status]["metadata"]["annotations"] = {"shardwright/paused": "true"}
+        there.objects[status]["metadata"].setdefault("annotations", {})["shardwright/paused"] = "true"
         reconcile(lambda: "Paused" in seen)
     for phase in ("Proved", "Blocked", "Paused"):
         (home / f"{phase}.json").write_text(seen[phase])

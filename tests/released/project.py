@@ -99,6 +99,7 @@ WRONG_DATA = {
     "copy_to": "backup to=more copy_to=nonsense:x",
     "cut_over": "import_data sources=missing.rdb cut_over=yes",
     "deep": "verify deep=perhaps",
+    "delete_data": "remove delete_data=another",
     "drill": "drill confirm_drill={name} drill=nonsense",
     "drill_target": "drill confirm_drill={name} drill_target=nobody",
     "follow": "import_data sources=missing.rdb follow=60",
@@ -201,10 +202,10 @@ class Project:
         dry = ["--dry"] if script == "reboot" else []  # the host is this machine
         return self.run(BIN / "pyinfra", "-y", *dry, inventory, target, *flags, exits=exits)
 
-    def client(self, kind=redis.RedisCluster):
+    def client(self, kind=redis.RedisCluster, address="127.0.0.1"):
         ca = self.environment / "tls/ca.crt"
         tls = {"ssl": True, "ssl_ca_certs": str(ca)} if ca.exists() else {}
-        return kind("127.0.0.1", self.ports[0], password=PASSWORD, decode_responses=True, socket_timeout=30, **tls)
+        return kind(address, self.ports[0], password=PASSWORD, decode_responses=True, socket_timeout=30, **tls)
 
     def keys(self, pattern):
         """Keys and values of an environment with one server."""

@@ -36,7 +36,7 @@ def shell_output(script):
 def api_with(objects_by_path):
     with api_server() as there, closing(Api(there.login, "redis", VirtualClock())) as api:
         for path, one in objects_by_path.items():
-            there.put(f"{SPACE}/{path}", one)
+            there.put(path if path.startswith("/") else f"{SPACE}/{path}", one)
         yield api
 
 

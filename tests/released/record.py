@@ -20,7 +20,7 @@ import tomllib
 from pathlib import Path
 
 import yaml
-from tests.released import examples, marks, outage
+from tests.released import examples, marks, members, outage
 from tests.released.project import BIN, COLLECTION, HERE, KEYS, PLACE, Project, helm_values
 
 from shardwright.platforms.hosts.bundle.lookup import default_bundle
@@ -31,6 +31,7 @@ RELEASES = {
     "0.3.0": "32e7ae387960752d88c3a5e5a87d83532df0d790",
     "0.4.0": "15d84c56e20b99ce8c748154c1190041f9405601",
     "0.5.0": "02ac0f5118059e522b260d15a9ccc5a81c720da8",
+    "0.6.0": "7508721643ad7c9457230ff3f1f93b99e210044c",
 }
 EARLY = ("0.1.0", "0.2.0")
 CODE = Path("/srv/release")
@@ -220,6 +221,8 @@ def record(version, host_files):
         marks.write_all(project)
     if version not in (*EARLY, "0.3.0", "0.4.0"):
         outage.write_all(project)
+    if version not in (*EARLY, "0.3.0", "0.4.0", "0.5.0"):
+        members.write_all(project)
     (HERE / f"{version}.json").write_text(json.dumps(names, indent=1) + "\n")
     pack(project)
 

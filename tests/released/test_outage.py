@@ -1,6 +1,7 @@
 """Today's code opens what `outage.py` let the releases write, and the other records that 0.5.0 brought."""
 
 import json
+import os
 import re
 import shlex
 from dataclasses import replace
@@ -101,7 +102,9 @@ def test_the_reason_of_a_waiting_guard(project):
 def test_the_copy_stands_in_for_an_emptied_list_of_nodes(project):
     nodes = only(project, f"{DATA}/7370/nodes.conf")
     myself = re.search(r"(?m)^\w{40} \S+ myself", nodes.read_text())[0]
+    written = nodes.stat().st_mtime
     nodes.write_text("")
+    os.utime(nodes, (written, written))  # after a later change, the copy would count as stale
     assert myself in disk_of(nodes.parent).nodes
 
 

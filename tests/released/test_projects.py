@@ -1,6 +1,7 @@
 """Today's code takes over the project of each release, with its scripts, data directories, marks, CA and ledger."""
 
 import json
+import re
 import shutil
 
 import pytest
@@ -26,6 +27,11 @@ def with_engine(version, directory):
 def node_ids(project):
     lines = [line for path in project.base.glob("data/*/*/nodes.conf") for line in path.read_text().splitlines()]
     return sorted(line.split()[0] for line in lines if "myself" in line)
+
+
+def without_ports(keys):
+    """Some keys are the names of servers, and the project of each release has its own ports."""
+    return {re.sub(r":\d+", ":PORT", key) for key in keys}
 
 
 def stored(project):
@@ -80,9 +86,11 @@ def test_clients_that_trust_the_old_ca_connect(running, tmp_path):
 def test_json_keys(running):
     releases = [released(version)["json"] for version in VERSIONS]
     found = running.json_keys([name for name in releases[-1] if "." not in name])
-    assert {
-        f"{name}: {key}" for keys in releases for name in keys for key in keys[name] if key not in found[name]
-    } == set()
+    missing = set()
+    for documents in releases:
+        for name, keys in documents.items():
+            missing |= {f"{name}: {key}" for key in without_ports(keys) - without_ports(found[name])}
+    assert missing == set()
 
 
 @NEWEST

@@ -32,10 +32,10 @@ def test_what_its_hints_and_pages_named_is_explained(version):
 
 @pytest.mark.parametrize("version", RELEASES)
 def test_its_pages_are_explained_by_their_names(version):
-    files = set(git("ls-tree", "--name-only", RELEASES[version], "docs/")) - GONE_IN_0_2
-    names = re.findall(r"docs/([\w-]+)\.md", " ".join(files))
+    files = set(git("ls-tree", "-r", "--name-only", RELEASES[version], "docs/")) - GONE_IN_0_2
+    names = re.findall(r"docs/(?:[\w-]+/)?([\w-]+)\.md", " ".join(files))
     assert len(names) > 10
-    assert [name for name in names if not re.match(r"##? (.*\n){11}", explain(name).stdout)] == []
+    assert [name for name in names if not re.match(r"(<!--.*-->\s*)?##? (.*\n){11}", explain(name).stdout)] == []
 
 
 @pytest.mark.parametrize("version", RELEASES)
