@@ -46,7 +46,7 @@ rules:
     verbs: [list]
   # Optional: to try that Service from a pod, to take leaving pods out of it, and to wait until pods have changed files.
   # Without it, a deploy or a start can't see that a volume is older than another one, or damaged; and a restore
-  # copies the keys one by one.
+  # copies the keys one by one. A new CA in tls.secret needs it.
   - apiGroups: [""]
     resources: [pods/exec]
     verbs: [get, create]

@@ -23,6 +23,7 @@ def talk(tmp_path):
     settings = ["--port", "0", "--bind", "127.0.0.1", "--requirepass", "word", "--tls-auth-clients", "no"]
     settings += ["--tls-cert-file", cert, "--tls-key-file", key]
     variables = os.environ | {"client": CLI, "certificates": tmp_path, "secret": "word", "newline": "\n"}
+    variables["kept_certificates"] = tmp_path / "kept"
 
     def exit_code(*commands, patience):
         words = ["sh", "-c", SCRIPT, "sh", "127.0.0.1", str(port), *commands]

@@ -15,6 +15,7 @@ from shardwright.app.environment import Environment
 from shardwright.app.front_end import FrontEnd
 from shardwright.app.job import Job
 from shardwright.app.kubernetes.member_identity import with_member_identity
+from shardwright.app.kubernetes.new_ca import follow_new_ca, with_new_ca
 from shardwright.app.kubernetes.nodes import ready_nodes, unready_nodes, with_engine_image
 from shardwright.app.kubernetes.outside import Outside, refuse_unnamed_hosts
 from shardwright.app.kubernetes.skipped_pods import TIMEOUT, SkippedPods, restart_text
@@ -215,7 +216,8 @@ class PodSite:
         returned = skipped.returned(self._rollout.pods.values())
         for pod in returned:
             self.session.stopping |= {*skipped.processes_of(Seat(pod.name, pod.node))}
-        return (*nodes, replace(objects, changes=(*map(restart_text, returned), *objects.changes)))
+        objects = replace(objects, changes=(*map(restart_text, returned), *objects.changes))
+        return (*nodes, with_new_ca(self.session, self.platform, objects))
 
     def rewriting(self) -> tuple[Seat, ...]:
         """See `Site.rewriting`. Servers that `cluster.yml` no longer declares still hold data, so they count.
@@ -234,6 +236,9 @@ class PodSite:
 
     def catch_up(self) -> None:
         """See `Site.catch_up`."""
+        if follow_new_ca(self.session, self.platform):
+            skip_down_members(self.session)  # the living members could not be asked before
+            self.inspect()
         assert self._rollout is not None
         skipped = SkippedPods(self.session, self.platform)
         if returned := skipped.returned(self._rollout.pods.values()):

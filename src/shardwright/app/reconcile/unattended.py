@@ -10,6 +10,7 @@ from shardwright.app.deploy.stages import Deploy
 from shardwright.app.environment import Environment
 from shardwright.app.front_end import FrontEnd
 from shardwright.app.kubernetes.healing import PodHealing
+from shardwright.app.kubernetes.new_ca import follow_new_ca
 from shardwright.app.open_session import open_session
 from shardwright.app.reconcile.empty_start import refuse_empty_start, volume_names
 from shardwright.app.reconcile.schedule import PRIMARY, REPLICA, Member
@@ -108,6 +109,7 @@ class _UnattendedDeploy(Deploy):
         except PlanError as refusal:
             # Nobody may answer for days.
             if leave_servers_in_reach(refusal.parts):
+                self.repairs.follow_new_ca()
                 self.repairs.make()
             raise
 
@@ -195,6 +197,13 @@ class Repairs:
         except ShardwrightError as error:
             session.warn(f"a repair beside a pod that is down has failed: {error.message} [{error.code}]")
         self._last_look = platform.clock.now()
+
+    def follow_new_ca(self) -> None:
+        """A new CA must not wait for a refused spec: no new pod could join meanwhile. A failure is only a warning."""
+        try:
+            follow_new_ca(self.session, self._platform)
+        except ShardwrightError as error:
+            self.session.warn(f"{error.message} [{error.code}]")
 
     def make_if_due(self) -> None:
         """Like `make`, at most once in `REPAIR_EVERY` seconds."""

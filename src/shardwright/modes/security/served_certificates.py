@@ -31,6 +31,7 @@ BRING_CA = (
     "beside cluster.yml; else name the CA of the servers in tls.ca"
 )
 LOAD = f"shardwright deploy {ENVIRONMENT}  makes the servers load it"
+LOAD_CA = f"if the Secret of tls.secret has a new CA,  {LOAD}. It needs the right pods/exec for that"
 _CA_NAME = re.compile(r"ca-[0-9a-f]{8}\.crt")
 
 Served = Mapping[Seat, str]
@@ -58,7 +59,9 @@ def load_phases(seats: Sequence[Seat], limit: float) -> tuple[Phase, ...]:
     return tuple(Phase(name, tuple(map(LoadCertificate, part)), Until.SERVED, limit) for name, part in parts if part)
 
 
-def findings(wanted: Certificates, served: Served, addresses: Mapping[Seat, str], now: datetime) -> Iterator[Finding]:
+def findings(
+    wanted: Certificates, served: Served, addresses: Mapping[Seat, str], now: datetime, ca_hint: str = BRING_CA
+) -> Iterator[Finding]:
     """Check the certificates that servers present.
 
     Gives one finding for each bad certificate, or one that all are valid.
@@ -68,13 +71,14 @@ def findings(wanted: Certificates, served: Served, addresses: Mapping[Seat, str]
         served: the certificate of each server that answered.
         addresses: the address that each server announces.
         now: the current time.
+        ca_hint: what to do about a certificate of another CA.
     """
     stale, bad = {*outdated(wanted, served)}, False
     for pem, seats in _by_certificate(served):
         who = _who(seats)
         name = wanted.name(seats[0], addresses[seats[0]])
         faults = served_faults(wanted.ca, pem, name, now, mutual=wanted.mutual)
-        found = [*_judged(faults, seats[0], who), *_expiring(wanted.ca, pem, seats[0], who, now)]
+        found = [*_judged(faults, seats[0], who, ca_hint), *_expiring(wanted.ca, pem, seats[0], who, now)]
         found += _stale(seats[0], who) if seats[0] in stale and not faults else ()
         bad = bad or bool(found)
         yield from found
@@ -93,10 +97,10 @@ def _by_certificate(served: Served) -> Iterable[tuple[str, list[Seat]]]:
     return groups.items()
 
 
-def _judged(faults: Iterable[Fault], seat: Seat, who: str) -> Iterator[Finding]:
+def _judged(faults: Iterable[Fault], seat: Seat, who: str, ca_hint: str) -> Iterator[Finding]:
     for fault in faults:
         text = f"the certificate of {who}: {fault.found}; wanted: {fault.wanted}"
-        hint = BRING_CA if fault.code == "tls-wrong-ca" else fault.hint
+        hint = ca_hint if fault.code == "tls-wrong-ca" else fault.hint
         yield Finding(fault.code, Severity.ERROR, str(seat), text, hint)
 
 

@@ -165,7 +165,7 @@ def _manifests(
     for name, outer in service_values(spec, server.needs, members):
         yield replace(_made("Service", name, "service-outside", common | outer), exposes=str(outer["target"]))
     common["outer_addresses"] = address_lines(spec, server.needs, members)
-    yield _made("ConfigMap", spec.name, "config-map", {**common, **_scripts(spec), "configurations": public})
+    yield _made("ConfigMap", spec.name, "config-map", {**common, **script_values(spec), "configurations": public})
     if (files := other_files(spec, kube, processes, sidecars=False)) or secret:
         yield _secret(spec.name, common, {"server.conf": "\n".join(secret) + "\n", **files})
     if scripts := other_files(spec, kube, processes, sidecars=True):
@@ -251,7 +251,7 @@ def _common(spec: ClusterSpec, kube: KubernetesSpec, server: Process) -> dict[st
     }
 
 
-def _scripts(spec: ClusterSpec) -> dict[str, object]:
+def script_values(spec: ClusterSpec) -> dict[str, object]:
     """The values for the scripts that run in a pod."""
     return {
         "host": "pod",
@@ -261,6 +261,7 @@ def _scripts(spec: ClusterSpec) -> dict[str, object]:
         "server": f"{engine_of(spec.engine.product.value).product}-server",
         "user": "",
         "tls": spec.tls is not None,
+        "has_user_secret": spec.tls is not None and bool(spec.tls.secret),
         "tls_offset": 0,
         "tls_client": f"{engine_of(spec.engine.product.value).product}-cli",
         "certificates": CERTIFICATES,

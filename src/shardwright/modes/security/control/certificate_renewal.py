@@ -19,8 +19,10 @@ from shardwright.model.wire import Silence, refusal_of
 from shardwright.modes.phase_frame import PhaseFrame
 from shardwright.modes.replication.control.blocked_servers import refuse_blocked
 from shardwright.modes.security.served_certificates import (
+    BRING_CA,
     LIMIT,
     LIMIT_PODS,
+    LOAD_CA,
     ca_findings,
     drift,
     findings,
@@ -129,7 +131,7 @@ class CertificateRenewal:
         addresses = {seat: self.transport.endpoint(seat).host for seat in seats}
         served, running = self.served(seats), self._settings(seats)
         return (
-            *findings(self.wanted, served, addresses, current_time()),
+            *findings(self.wanted, served, addresses, current_time(), LOAD_CA if self.tls.secret else BRING_CA),
             *ca_findings(other_cas(self.wanted, running)),
             *setting_findings(required_settings(self.tls), running),
             *self.guards(served.keys()),

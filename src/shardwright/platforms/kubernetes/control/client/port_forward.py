@@ -75,16 +75,23 @@ class PodStreams:
         return printed.partition(b"\n")[0]
 
     def script(
-        self, pod: str, text: str, connect_seconds: float, seconds: float, *, most_bytes: int = _LONGEST_OUTPUT
+        self,
+        pod: str,
+        text: str,
+        connect_seconds: float,
+        seconds: float,
+        *,
+        most_bytes: int = _LONGEST_OUTPUT,
+        container: str = SERVER,
     ) -> list[str]:
-        """Run a script of `sh` in the container of a server. Returns the lines of its output and its errors.
+        """Run a script of `sh` in a container. Returns the lines of its output and its errors.
 
         The script is sent as input, because proxies limit the length of a URL.
 
         Raises:
             OSError: the connection failed, or the script has not ended within `seconds`.
         """
-        query = urlencode({"container": SERVER, "stdin": "true", "stdout": "true", "command": "sh"})
+        query = urlencode({"container": container, "stdin": "true", "stdout": "true", "command": "sh"})
         printed = b""
         with closing(self._open(f"{self._api.path('Pod', pod, 'exec')}?{query}", connect_seconds)) as channels:
             channels.send(_INPUT, f"{{ {text}\n}} </dev/null 2>&1; exit\n".encode(), connect_seconds)

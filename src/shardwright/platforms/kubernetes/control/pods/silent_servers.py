@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from shardwright.errors import ShardwrightError
+from shardwright.model.option_words import ENVIRONMENT
 from shardwright.model.report import Finding, Severity
 from shardwright.platforms.kubernetes.control.client.api import Api
 from shardwright.platforms.kubernetes.control.client.port_forward import PodStreams
@@ -21,6 +22,10 @@ def silence_cause(api: Api, pod: str) -> Finding | None:
     cause = lines[-1] if lines else ""
     log = f"kubectl logs -n {api.namespace} {pod} -c server"
     match cause:
+        case "ca":
+            text = "its server shows a certificate of another CA than that in tls.secret, or one that has expired"
+            hint = f"shardwright deploy {ENVIRONMENT}  makes the servers load the files of the Secret"
+            return Finding("tls-wrong-ca", Severity.ERROR, pod, text, hint)
         case "disk":
             hint = "bring back its disk or NFS server, and it resumes by itself. A restart would lose unsaved writes"
             return Finding("storage-silent", Severity.ERROR, pod, "its server waits for its disk", hint)

@@ -1,0 +1,250 @@
+"""All three keys of `tls.secret` get a new CA at once, as cert-manager can do it, while a client writes."""
+
+import json
+import os
+import signal
+import threading
+from contextlib import contextmanager, suppress
+from pathlib import Path
+
+import pytest
+import redis
+from redis.exceptions import RedisClusterException
+from tests.kit.pods.deployment import import_engine, pods_of
+from tests.kit.pods.reconciling import reconciler_of
+from tests.kit.pods.sentinel_pods import MODE, SIDECARS, SentinelPods, import_programs
+from tests.kit.projects.certificates import Authority
+from tests.kit.waiting import wait_for
+
+pytestmark = [pytest.mark.kubernetes, pytest.mark.long, pytest.mark.timeout(900)]
+TLS = ("engine:", "tls: {secret: mine}\nengine:")
+MUTUAL = ("engine:", 'tls: {secret: mine, auth_clients: "yes"}\nengine:')
+STANDALONE = (MODE[0], "mode: standalone")
+PROXIES = ("engine:", f'haproxy: {{image: "{SIDECARS}"}}\nengine:')
+HAPROXY = "/usr/sbin/haproxy"
+
+
+class Deployment(SentinelPods):
+    """Pods in any mode, with the CAs ``old`` and ``new``. Its clients trust both."""
+
+    def __init__(self, pods):
+        super().__init__(pods)
+        self.files, self.pause = {}, threading.Lock()
+        for name in ("old", "new"):
+            ca = Authority(pods.directory, name)
+            self.files[name] = (ca.cert, *ca.leaf(f"of-{name}", f"*{self.domain}"))
+        self.both = pods.directory / "both.crt"
+        self.both.write_text("".join(files[0].read_text() for files in self.files.values()))
+        self.login |= {"ssl": True, "ssl_ca_certs": str(self.both), "ssl_check_hostname": False}
+        self.issue("old")
+
+    def issue(self, name, ca=None):
+        own_ca, cert, key = self.files[name]
+        fields = {"ca.crt": ca or own_ca, "tls.crt": cert, "tls.key": key}
+        self.pods.put_secret("mine", **{field: path.read_text() for field, path in fields.items()})
+
+    def identity(self, name):
+        return {"ssl_certfile": str(self.files[name][1]), "ssl_keyfile": str(self.files[name][2])}
+
+    def starts(self):
+        """The container of each server."""
+        found = {}
+        for pod in json.loads(self.pods.kubectl("get", "pods", "--selector=shardwright/shard", "-ojson"))["items"]:
+            containers = {one["name"]: one.get("containerID") for one in pod["status"].get("containerStatuses", ())}
+            found[pod["metadata"]["name"]] = containers.get("server")
+        return found
+
+    def crash(self, pod):
+        """Kill a server between two writes, and wait for its next container."""
+        before = self.starts()[pod]
+        with self.pause:
+            os.kill(self.pods.pid(pod), signal.SIGKILL)
+        wait_for(lambda: self.starts()[pod] != before, "its new container", limit=120)
+
+    def old_role(self, pod):
+        with redis.Redis(self.addresses[pod], **self.login, **self.identity("old")) as client:
+            return client.info()["role"]
+
+    def await_mounts(self, name):
+        self.pods.kubectl("annotate", "pods", "--all", "--overwrite", f"issued={name}")  # the kubelet looks at once
+        text = self.files[name][1].read_text().strip()
+        for pod in self.starts():
+            wait_for(lambda pod=pod: text in self.pods.shell(pod, "cat /etc/shardwright-tls/tls.crt"), limit=150)
+
+    def accepting(self, *, ca, client, port=6379):
+        """The pods that show a certificate of `ca`, and accept that of `client`."""
+        login = self.login | self.identity(client) | {"ssl_ca_certs": str(self.files[ca][0])}
+        names = set()
+        for pod in self.starts():
+            with suppress(redis.ConnectionError), redis.Redis(self.addresses[pod], port, **login) as connection:
+                connection.ping()
+                names.add(pod)
+        return names
+
+    def assert_probes_pass(self):
+        for pod in self.starts():
+            for probe in ("ready", "live"):
+                assert self.pods.shell(pod, f"sh /etc/shardwright/pod.sh {probe}; echo $?").strip() == "0"
+
+    def assert_only(self, name, *ports):
+        (other,) = self.files.keys() - {name}
+        for port in (6379, *ports):
+            assert self.accepting(ca=name, client=name, port=port) == {*self.starts()}
+            assert self.accepting(ca=name, client=other, port=port) == set()
+        assert self.pods.endpoints() == {*self.starts()}
+
+    @contextmanager
+    def writing(self, connect):
+        """Write keys meanwhile, and check them afterwards. After each error, the client tries its other certificate."""
+        acknowledged, errors, over = [], [], threading.Event()
+
+        def write():
+            while not over.wait(0.2):
+                try:
+                    with connect(self.identity(("old", "new")[len(errors) % 2])) as client:
+                        while not over.wait(0.05):
+                            key = f"key:{len(acknowledged)}"
+                            with self.pause:
+                                client.set(key, key)
+                            acknowledged.append(key)
+                except (redis.RedisError, RedisClusterException) as error:
+                    errors.append(error)
+
+        writer = threading.Thread(target=write)
+        writer.start()
+        try:
+            wait_for(lambda: len(acknowledged) > 20, "the first writes")
+            yield errors
+            count = len(acknowledged)
+            wait_for(lambda: len(acknowledged) > count + 20, "later writes")
+        finally:
+            over.set()
+            writer.join()
+        with connect(self.identity("new")) as client:
+            assert [client.get(key) for key in acknowledged] == acknowledged
+
+    def cluster_client(self, identity):
+        return redis.RedisCluster(self.addresses["cache"], **self.login, **identity)
+
+    def plain_client(self, identity):
+        return redis.Redis(self.addresses["cache"], **self.login, **identity)
+
+    def sentinel_client(self, identity):
+        login = self.login | identity
+        return redis.Sentinel([(self.addresses["cache"], 26379)], sentinel_kwargs=login, **login).master_for("cache")
+
+
+@pytest.fixture
+def made(kubernetes, tmp_path):
+    if kubernetes.lab is None:
+        pytest.skip("the image can't be given to the nodes of a cluster that somebody else runs")
+    image = import_engine(kubernetes.lab, tmp_path)
+    space = f"new-ca-{os.urandom(2).hex()}"
+    with pods_of(kubernetes.lab, tmp_path, image, space) as pods, Deployment(pods).resolving() as deployment:
+        yield deployment
+
+
+def test_one_server_stays_ready_and_changes_without_a_restart(made):
+    made.pods.write(STANDALONE, MUTUAL)
+    made.deploy()
+    starts = made.starts()
+    with made.writing(made.plain_client) as errors:
+        made.issue("new")
+        made.await_mounts("new")
+        made.assert_probes_pass()
+        assert "tls-wrong-ca" in made.pods.run("status")[1]
+        assert "has another CA" in made.deploy("--dry")
+        assert "has another CA" in made.deploy()
+        made.assert_only("new")
+        assert "another CA" not in made.deploy()
+        with reconciler_of(made.pods) as reconciler:
+            reconciler.start()
+            reconciler.until_ready()
+            for name in ("old", "new"):
+                with reconciler.next_proof():
+                    made.issue(name)
+                made.assert_only(name)
+    assert errors == []
+    assert made.starts() == starts
+
+
+def test_a_cluster_changes_although_primaries_have_stopped_and_crashed_in_between(made):
+    made.pods.write(MUTUAL)
+    made.deploy()
+    with made.writing(made.cluster_client):
+        made.issue("new")
+        made.await_mounts("new")
+        made.assert_probes_pass()
+        shard = {made.old_role(pod): pod for pod in ("cache-shard-1-0", "cache-shard-1-1")}
+        made.pods.kubectl("delete", "pod", shard["master"])
+        assert "Manual failover" in made.pods.kubectl("logs", shard["slave"])
+        assert made.old_role(shard["slave"]) == "master"
+        other = {made.old_role(pod): pod for pod in ("cache-shard-2-0", "cache-shard-2-1")}
+        made.crash(other["master"])
+        wait_for(lambda: made.old_role(other["slave"]) == "master", "a failover", limit=120)
+        wait_for(lambda: made.starts().get(shard["master"]), "its new pod", limit=120)
+        starts = made.starts()
+        assert "has another CA" in made.deploy("--dry")
+        made.deploy()
+        made.assert_only("new")
+    assert made.starts() == starts
+    assert made.pods.run("drift")[0] == 0
+
+
+def test_the_reconciler_changes_a_cluster_and_no_write_fails(made):
+    made.pods.write(TLS)
+    with reconciler_of(made.pods) as reconciler:
+        reconciler.start()
+        reconciler.until_ready()
+        made.find_services()
+        starts = made.starts()
+        with made.writing(lambda _: made.cluster_client({})) as errors:
+            made.issue("new")
+            reconciler.until(lambda: "drop the old CA" in reconciler.log.read_text(), "the change")
+            reconciler.until_phase("Proved")
+        assert reconciler.deploys("failed") == 0
+    made.assert_only("new")
+    assert errors == []
+    assert made.starts() == starts
+
+
+@pytest.mark.parametrize("end", ["stop", "crash"])
+def test_sentinels_change_although_the_primary_has_restarted_in_between(made, end):
+    made.pods.write(MODE, TLS)
+    made.deploy()
+    primary = made.primary()
+    with made.writing(made.sentinel_client):
+        made.issue("new")
+        made.await_mounts("new")
+        made.assert_probes_pass()
+        others = {*made.names} - {primary}
+        if end == "stop":
+            made.pods.kubectl("delete", "pod", primary)
+            assert "master" in map(made.old_role, others)
+        else:
+            made.crash(primary)
+            wait_for(lambda: "master" in map(made.old_role, others), "a failover", limit=120)
+        wait_for(lambda: made.starts().get(primary), "its new pod", limit=120)
+        assert "[option-refused]" in made.pods.run("deploy", "--data", "restart=no")[1]
+        assert "Sentinels restart one by one" in made.deploy()
+        made.assert_only("new", 26379)
+    assert "another CA" not in made.deploy()
+
+
+def test_the_reconciler_announces_the_outage_of_proxies(made):
+    if not Path(HAPROXY).exists():
+        pytest.skip("haproxy is not installed")
+    import_programs(made.pods.lab, made.pods.directory, SIDECARS, {"/usr/local/sbin/haproxy": HAPROXY})
+    made.pods.write(MODE, MUTUAL, PROXIES)
+    with reconciler_of(made.pods) as reconciler:
+        reconciler.start()
+        reconciler.until_ready()
+        made.find_services()
+        with made.writing(made.plain_client):
+            made.issue("new")
+            reconciler.until(lambda: "drop the old CA" in reconciler.log.read_text(), "the change")
+            proofs = reconciler.deploys("proved")
+            reconciler.until(lambda: reconciler.deploys("proved") > proofs, "its proof", limit=400)
+        assert reconciler.deploys("failed") == 0
+    assert "the Service is down" in reconciler.log.read_text().partition("trust both CAs")[0]
+    made.assert_only("new", 26379)
