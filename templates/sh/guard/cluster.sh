@@ -52,6 +52,14 @@ lacks_voters() { # it asks only if a replica that may have replaced this primary
     is_cut_off "$own_copy" "$@" $((waited - ${silent_at:-0}))
 }
 
+# A pod may start with a CA that the others have not loaded yet. It does not wait as a host does: a deploy would wait for it.
+is_distrusted() {
+    [ -n "$doubt" ] && [ "$platform" = pods ] && [ "$(setting tls-cluster)" = yes ] || return 1
+    # shellcheck disable=SC2046  # four numbers
+    set -- $(count_primaries)
+    [ "$2" -gt 0 ] && is_cut_off partial "$@" 20
+}
+
 was_away() { [ "$written" -gt 0 ] && [ $(($(date +%s) - written)) -gt 600 ]; }
 
 # A server that starts takes its peers for alive, and accepts writes for a node timeout. With this flag, it waits for a majority.
@@ -175,5 +183,6 @@ ask_shard() { # PORT
         refuse node-running "a server answers at $address:$asked already" "stop it first"
     settle_role "$1" "$own_copy"
     if [ "${alone-}" = yes ] && read_disk && was_away; then suspect_primaries; fi
+    if is_distrusted; then suspect_primaries; fi
     [ -z "$doubt" ] || keep_aside "another member may have replaced this primary"
 }

@@ -10,6 +10,7 @@ from pathlib import Path
 import pytest
 import redis
 from redis.exceptions import RedisClusterException
+from tests.kit.monitoring.metrics import EXPORTER, scrape
 from tests.kit.pods.deployment import import_engine, pods_of
 from tests.kit.pods.reconciling import reconciler_of
 from tests.kit.pods.sentinel_pods import MODE, SIDECARS, SentinelPods, import_programs
@@ -21,7 +22,9 @@ TLS = ("engine:", "tls: {secret: mine}\nengine:")
 MUTUAL = ("engine:", 'tls: {secret: mine, auth_clients: "yes"}\nengine:')
 STANDALONE = (MODE[0], "mode: standalone")
 PROXIES = ("engine:", f'haproxy: {{image: "{SIDECARS}"}}\nengine:')
-HAPROXY = "/usr/sbin/haproxy"
+METRICS = "users: {metrics: {role: exporter, password: {secret: metrics/word}}}"
+EXPORTERS = ("engine:", f'{METRICS}\nexporter: {{image: "{SIDECARS}"}}\nengine:')
+PROGRAMS = {"/redis_exporter": str(EXPORTER), "/usr/local/sbin/haproxy": "/usr/sbin/haproxy"}
 
 
 class Deployment(SentinelPods):
@@ -60,6 +63,20 @@ class Deployment(SentinelPods):
         with self.pause:
             os.kill(self.pods.pid(pod), signal.SIGKILL)
         wait_for(lambda: self.starts()[pod] != before, "its new container", limit=120)
+
+    def first_states(self, pod):
+        """What a restarted server says about the cluster, until a node timeout has passed."""
+        states = set()
+
+        def has_passed():
+            with suppress(redis.ConnectionError, redis.TimeoutError):
+                states.add(client.execute_command("CLUSTER INFO")["cluster_state"])
+                return client.info()["uptime_in_seconds"] > 6
+            return False
+
+        with redis.Redis(self.addresses[pod], **self.login, **self.identity("new")) as client:
+            wait_for(has_passed, "its start", limit=120)
+        return states
 
     def old_role(self, pod):
         with redis.Redis(self.addresses[pod], **self.login, **self.identity("old")) as client:
@@ -144,8 +161,17 @@ def made(kubernetes, tmp_path):
         yield deployment
 
 
+@pytest.fixture
+def sidecars(made):
+    if not all(Path(path).exists() for path in PROGRAMS.values()):
+        pytest.skip("prometheus-redis-exporter or haproxy is not installed")
+    import_programs(made.pods.lab, made.pods.directory, SIDECARS, PROGRAMS)
+    made.pods.put_secret("metrics", word="the long password of the exporter")
+
+
+@pytest.mark.usefixtures("sidecars")
 def test_one_server_stays_ready_and_changes_without_a_restart(made):
-    made.pods.write(STANDALONE, MUTUAL)
+    made.pods.write(STANDALONE, MUTUAL, EXPORTERS)
     made.deploy()
     starts = made.starts()
     with made.writing(made.plain_client) as errors:
@@ -156,6 +182,7 @@ def test_one_server_stays_ready_and_changes_without_a_restart(made):
         assert "has another CA" in made.deploy("--dry")
         assert "has another CA" in made.deploy()
         made.assert_only("new")
+        assert scrape(9121, made.addresses["cache-server-0"])["redis_up"] == 1
         assert "another CA" not in made.deploy()
         with reconciler_of(made.pods) as reconciler:
             reconciler.start()
@@ -169,7 +196,7 @@ def test_one_server_stays_ready_and_changes_without_a_restart(made):
 
 
 def test_a_cluster_changes_although_primaries_have_stopped_and_crashed_in_between(made):
-    made.pods.write(MUTUAL)
+    made.pods.write(MUTUAL, ('{aof: false, save: ["3600 1"]}', "{aof: true}"))
     made.deploy()
     with made.writing(made.cluster_client):
         made.issue("new")
@@ -181,6 +208,7 @@ def test_a_cluster_changes_although_primaries_have_stopped_and_crashed_in_betwee
         assert made.old_role(shard["slave"]) == "master"
         other = {made.old_role(pod): pod for pod in ("cache-shard-2-0", "cache-shard-2-1")}
         made.crash(other["master"])
+        assert made.first_states(other["master"]) == {"fail"}, "it must take no writes without its peers"
         wait_for(lambda: made.old_role(other["slave"]) == "master", "a failover", limit=120)
         wait_for(lambda: made.starts().get(shard["master"]), "its new pod", limit=120)
         starts = made.starts()
@@ -231,11 +259,9 @@ def test_sentinels_change_although_the_primary_has_restarted_in_between(made, en
     assert "another CA" not in made.deploy()
 
 
+@pytest.mark.usefixtures("sidecars")
 def test_the_reconciler_announces_the_outage_of_proxies(made):
-    if not Path(HAPROXY).exists():
-        pytest.skip("haproxy is not installed")
-    import_programs(made.pods.lab, made.pods.directory, SIDECARS, {"/usr/local/sbin/haproxy": HAPROXY})
-    made.pods.write(MODE, MUTUAL, PROXIES)
+    made.pods.write(MODE, MUTUAL, PROXIES, ("engine:", f"{METRICS}\nengine:"))
     with reconciler_of(made.pods) as reconciler:
         reconciler.start()
         reconciler.until_ready()
@@ -247,4 +273,16 @@ def test_the_reconciler_announces_the_outage_of_proxies(made):
             reconciler.until(lambda: reconciler.deploys("proved") > proofs, "its proof", limit=400)
         assert reconciler.deploys("failed") == 0
     assert "the Service is down" in reconciler.log.read_text().partition("trust both CAs")[0]
+    made.assert_only("new", 26379)
+
+
+@pytest.mark.usefixtures("sidecars")
+def test_three_edits_of_the_secret_spare_proxies_the_outage(made):
+    made.pods.write(MODE, TLS, PROXIES, ("engine:", f"{METRICS}\nengine:"))
+    made.deploy()
+    with made.writing(made.plain_client):
+        for name, ca in (("old", made.both), ("new", made.both), ("new", None)):
+            made.issue(name, ca)
+            made.await_mounts(name)
+            assert "Sentinels restart" not in made.deploy()
     made.assert_only("new", 26379)
