@@ -4,7 +4,6 @@ import os
 import shutil
 import subprocess
 from contextlib import ExitStack, suppress
-from pathlib import Path
 from types import SimpleNamespace
 
 import pytest
@@ -19,7 +18,6 @@ from tests.kit.projects.environments import CANARY
 from tests.kit.waiting import wait_for
 
 from shardwright.adapters.clock import RealClock
-from shardwright.app.environment import Environment
 from shardwright.engines import quote
 from shardwright.errors import ApplyError
 from shardwright.model.certificates import PODS, Certificates, Leaf
@@ -46,6 +44,8 @@ class Pod:
         self.name, self.home, self.port = home.name, home, port
         (home / "etc/shardwright-secret").mkdir(parents=True)
         (home / "etc/shardwright-secret/server.conf").write_text(f"masterauth {quote(CANARY)}\n")
+        (home / "etc/shardwright").mkdir()
+        (home / "etc/shardwright/pod.sh").write_text(f"port={port}\n")
         self.mounted = home / "etc/shardwright-tls"
 
     def mount(self, files):
@@ -119,11 +119,10 @@ class Bench:
         for pod in self.pods.values():
             pod.mount(files)
         spec = loads(SPEC, env={"SHARDWRIGHT_PASSWORD": CANARY})[0]
-        (processes,) = Environment(Path("cluster.yml"), spec).mode.processes.values()
         leaf = Leaf((files / "tls.crt").read_text(), Secret((files / "tls.key").read_text()))
         wanted = Certificates((files / "ca.crt").read_text(), "", {PODS: leaf}, leaf)
         api = SimpleNamespace(run_parallel=lambda work, items: [*map(work, items)])
-        cas = change_ca.PodCas(api, RealClock(), spec, processes, wanted, no_progress)
+        cas = change_ca.PodCas(api, RealClock(), spec, wanted, no_progress)
         look = cas.look()
         assert look.failures == []
         if change := cas.plan(look):

@@ -10,6 +10,7 @@ from pathlib import Path
 import pytest
 import redis
 from redis.exceptions import RedisClusterException
+from tests.kit.hints.advice import advised
 from tests.kit.monitoring.metrics import EXPORTER, scrape
 from tests.kit.pods.deployment import import_engine, pods_of
 from tests.kit.pods.reconciling import reconciler_of
@@ -22,6 +23,7 @@ TLS = ("engine:", "tls: {secret: mine}\nengine:")
 MUTUAL = ("engine:", 'tls: {secret: mine, auth_clients: "yes"}\nengine:')
 STANDALONE = (MODE[0], "mode: standalone")
 PROXIES = ("engine:", f'haproxy: {{image: "{SIDECARS}"}}\nengine:')
+DONE = "drop the old CA: done"
 METRICS = "users: {metrics: {role: exporter, password: {secret: metrics/word}}}"
 EXPORTERS = ("engine:", f'{METRICS}\nexporter: {{image: "{SIDECARS}"}}\nengine:')
 PROGRAMS = {"/redis_exporter": str(EXPORTER), "/usr/local/sbin/haproxy": "/usr/sbin/haproxy"}
@@ -178,21 +180,43 @@ def test_one_server_stays_ready_and_changes_without_a_restart(made):
         made.issue("new")
         made.await_mounts("new")
         made.assert_probes_pass()
-        assert "tls-wrong-ca" in made.pods.run("status")[1]
+        command = advised("tls-wrong-ca", made.pods.run("status")[1], "shardwright deploy")
         assert "has another CA" in made.deploy("--dry")
-        assert "has another CA" in made.deploy()
+        code, output = made.pods.types(command)
+        assert code == 0, output
+        assert "has another CA" in output
         made.assert_only("new")
         assert scrape(9121, made.addresses["cache-server-0"])["redis_up"] == 1
         assert "another CA" not in made.deploy()
         with reconciler_of(made.pods) as reconciler:
             reconciler.start()
             reconciler.until_ready()
-            for name in ("old", "new"):
-                with reconciler.next_proof():
-                    made.issue(name)
-                made.assert_only(name)
+            made.issue("old")
+            reconciler.until(lambda: DONE in reconciler.log.read_text(), "the change")
+            reconciler.until_phase("Proved")
+            made.assert_only("old")
+
+            made.pods.write(STANDALONE, MUTUAL, EXPORTERS, ("engine:", "port: 7000\nengine:"))
+            reconciler.until_phase("Blocked")
+            made.issue("new")
+            reconciler.until(lambda: reconciler.log.read_text().count(DONE) == 2, "the change beside a refused edit")
+            made.assert_only("new")
     assert errors == []
     assert made.starts() == starts
+
+
+def test_a_server_that_nobody_can_enter_keeps_its_keys_if_the_hint_is_followed(made):
+    made.pods.write(STANDALONE, MUTUAL)
+    made.deploy()
+    with made.writing(made.plain_client):
+        made.issue("new")
+        made.await_mounts("new")
+        made.pods.shell("cache-server-0", "rm -r /run/shardwright/certificates")  # as in a pod of an earlier version
+        command = advised("tls-not-renewed", made.pods.run("deploy")[1], "shardwright remove")
+        code, output = made.pods.types(command)
+        assert code == 0, output
+        made.deploy()
+    made.assert_only("new")
 
 
 def test_a_cluster_changes_although_primaries_have_stopped_and_crashed_in_between(made):
@@ -228,7 +252,7 @@ def test_the_reconciler_changes_a_cluster_and_no_write_fails(made):
         starts = made.starts()
         with made.writing(lambda _: made.cluster_client({})) as errors:
             made.issue("new")
-            reconciler.until(lambda: "drop the old CA" in reconciler.log.read_text(), "the change")
+            reconciler.until(lambda: DONE in reconciler.log.read_text(), "the change")
             reconciler.until_phase("Proved")
         assert reconciler.deploys("failed") == 0
     made.assert_only("new")
@@ -268,7 +292,7 @@ def test_the_reconciler_announces_the_outage_of_proxies(made):
         made.find_services()
         with made.writing(made.plain_client):
             made.issue("new")
-            reconciler.until(lambda: "drop the old CA" in reconciler.log.read_text(), "the change")
+            reconciler.until(lambda: DONE in reconciler.log.read_text(), "the change")
             proofs = reconciler.deploys("proved")
             reconciler.until(lambda: reconciler.deploys("proved") > proofs, "its proof", limit=400)
         assert reconciler.deploys("failed") == 0

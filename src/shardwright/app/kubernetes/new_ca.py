@@ -57,7 +57,7 @@ def _pod_cas(platform: KubernetesPlatform) -> PodCas | None:
         return None
     from shardwright.platforms.kubernetes.control.rollout.change_ca import PodCas  # slow to import
 
-    return PodCas(platform.api, platform.clock, spec, platform.processes, wanted, platform.progress)
+    return PodCas(platform.api, platform.clock, spec, wanted, platform.progress)
 
 
 def _announcement(platform: KubernetesPlatform, change: CaChange) -> str:

@@ -108,8 +108,8 @@ class _UnattendedDeploy(Deploy):
             super().inspect()
         except PlanError as refusal:
             # Nobody may answer for days.
+            self.repairs.follow_new_ca()
             if leave_servers_in_reach(refusal.parts):
-                self.repairs.follow_new_ca()
                 self.repairs.make()
             raise
 

@@ -16,7 +16,7 @@ from shardwright.engines import quote
 from shardwright.errors import ApplyError
 from shardwright.model.certificates import Certificates
 from shardwright.model.option_words import ENVIRONMENT
-from shardwright.model.process import SERVER, Process
+from shardwright.model.process import SERVER
 from shardwright.model.progress import Progress, reporting
 from shardwright.platforms.kubernetes.ca_change import (
     HAPROXY,
@@ -34,7 +34,7 @@ from shardwright.platforms.kubernetes.containers import CERTIFICATES, CONFIG
 from shardwright.platforms.kubernetes.control.client.api import Api
 from shardwright.platforms.kubernetes.control.client.port_forward import PodStreams
 from shardwright.platforms.kubernetes.control.pods.watch_pods import read_pods
-from shardwright.platforms.kubernetes.manifests import pods_of, script_values, tls_secret
+from shardwright.platforms.kubernetes.manifests import script_values, tls_secret
 from shardwright.platforms.kubernetes.pods import PodState
 from shardwright.ports import Clock, RequireLock
 from shardwright.rendering import render
@@ -63,12 +63,11 @@ class Look:
 
 @dataclass(frozen=True, slots=True)
 class PodCas:
-    """The pods of a cluster with `tls.secret`. `wanted` has the files of that Secret, and `processes` those of one pod."""
+    """The pods of a cluster with `tls.secret`. `wanted` has the files of that Secret."""
 
     api: Api
     clock: Clock
     spec: ClusterSpec
-    processes: Sequence[Process]
     wanted: Certificates
     progress: Progress
 
@@ -178,8 +177,8 @@ class PodCas:
     def _why_not_back(self, old: ContainerFiles) -> str:
         try:
             now = self._look_at(old.pod, old.container)
-        except OSError as error:
-            return f"{old} is not back: {error}"
+        except OSError:
+            return f"{old} does not run yet"
         listens = old.container == HAPROXY or now.mounted.handshake is Handshake.WORKS
         return "" if listens and not must_restart(now, self.wanted) else f"{old} has not started with the new files"
 
@@ -205,8 +204,7 @@ class PodCas:
         """Run a function of `change-ca.sh`, and return its output. Raises `OSError` with the reason of a failure."""
         script = _LOOK_AT_PROXY
         if container != HAPROXY:
-            offsets = {process.name: process.ports[process.ready] for process in self.processes}
-            values = script_values(self.spec) | {"port": pods_of(self.spec).port + offsets[container]}
+            values = script_values(self.spec) | {"port_variable": "port" if container == SERVER else "sentinel_port"}
             script = render("kubernetes/change-ca.sh.j2", values)
             script += "logins=" + shlex.quote("\n".join(logins)) + "\n" + shlex.join(command)
         lines = PodStreams(self.api).script(pod, script, CONNECT_SECONDS, SECONDS, container=container)
