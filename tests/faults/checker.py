@@ -82,7 +82,8 @@ def _cluster_shards(deployment):
     for port, node, primary, ranges in view:
         if any(word.startswith("[") for word in ranges):
             raise Unsettled(f"{port} has open slots")
-        if primary == "-":
+        is_spare = not ranges and all(row[2] != node for row in view)
+        if primary == "-" and not is_spare:
             ends = [[int(end) for end in word.split("-")] for word in ranges]
             slots = {slot for pair in ends for slot in range(pair[0], pair[-1] + 1)}
             shards[port] = ([row[0] for row in view if row[2] == node], slots)

@@ -168,8 +168,9 @@ def _role(deployment, port):
         with suppress(OSError, Refusal), Connection(port, password, 1.0) as server:
             if server.call("ROLE")[0] != "master":
                 return "replica"
-            nodes = server.call("CLUSTER", "NODES") if deployment.sharded else "\n\n"
-            if nodes.count("\n") < 2:
+            nodes = server.call("CLUSTER", "NODES") if deployment.sharded else ""
+            has_no_slots = any("myself" in line and len(line.split()) == 8 for line in nodes.splitlines())
+            if has_no_slots and not _role_in_import(server):
                 return ""
             return "target" if "-<-" in nodes else "source" if "->-" in nodes else _role_in_import(server) or "primary"
     return ""

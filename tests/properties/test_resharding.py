@@ -100,20 +100,27 @@ def steps_of(made: Plan) -> list[tuple[str, frozenset[str]]]:
 
 @given(changes())
 @examples(80)
-def test_a_resharding_ends_in_the_topology_and_spares_are_isolated(change: tuple[Stepwise, Topology]) -> None:
+def test_a_resharding_ends_in_the_topology_and_spares_redirect_or_are_isolated(
+    change: tuple[Stepwise, Topology],
+) -> None:
     """No served slot loses its owner and no key is lost on the way: the world asserts that at each step."""
     world, wanted = change
+    known_to_clients = {seat for seat, server in world.servers.items() if server.peers}
     carried_out(world, wanted)
     fitted, made = planned(wanted, world)
     assert made.empty
     assert verify(fitted, world.state(fitted)).healthy
-    members = {world.servers[n].id for n in fitted.nodes}
-    for node in fitted.nodes:
+    redirecting = [seat for seat in fitted.spares if seat in known_to_clients and not seat.leaving and not seat.shard]
+    members = {world.servers[n].id for n in (*fitted.nodes, *redirecting)}
+    for node in (*fitted.nodes, *redirecting):
         server = world.servers[node]
         assert server.peers.keys() == members - {server.id}
     for spare in fitted.spares:
         server = world.servers[spare]
-        assert (server.peers, server.store.values(), server.owned) == ({}, {}, 0)
+        assert bool(server.peers) == (spare in redirecting)
+        assert not server.myself.replica
+        assert not server.store.values()
+        assert not server.owned
     assert not any(node.leaving for node in fitted.nodes)
     assert len({n.host for s in fitted.shards for n in s.members}) == len(fitted.nodes)
 

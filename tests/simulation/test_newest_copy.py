@@ -109,7 +109,7 @@ def session_of(day: BadDay, command: Command, **options):
     )
     return SimpleNamespace(
         **dict.fromkeys(("find_servers", "findings", "take_lock", "require_lock"), tuple),
-        environment=SimpleNamespace(spec=spec, mode=day, servers=SimpleNamespace(nodes=())),
+        environment=SimpleNamespace(spec=spec, mode=day, servers=SimpleNamespace(nodes=(), spares=())),
         request=Request(command, **options),
         platform=SimpleNamespace(unreached_data=lambda: None, left_out=()),
         down=frozenset(),

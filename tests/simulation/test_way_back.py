@@ -148,11 +148,11 @@ class Hosts:
         return proof.changed
 
     def picture(self) -> tuple[object, ...]:
-        """How the servers run, how many lead how many slots, who knows others, and the keys."""
+        """How the servers run, how many lead how many slots, how many follow, and the keys. `judge` checks the peers."""
         return (
             {server.seat: dict(server.settings) for server in self.cluster.servers},
             sorted(server.owned.bit_count() for server in self.cluster.servers),
-            sorted(len(server.peers) for server in self.cluster.servers),
+            sum(server.myself.replica for server in self.cluster.servers),
             [self.client.get(f"k{n}") for n in range(50)],
         )
 

@@ -328,6 +328,7 @@ class Until(StrEnum):
     - `FORGOTTEN`: no node or Sentinel lists the forgotten nodes.
     - `DETACHED`: the Sentinels watch no primary, and the servers copy none.
     - `EMPTY`: the reset nodes know no other nodes and hold no data.
+    - `REDIRECTING`: the spares are members that report the state ok, and all views agree.
     - `LOGGED_IN`: new connections confirm which logins work and which do not.
     - `SERVED`: new connections receive the new certificate.
     - `LINKED`: all links between servers are up.
@@ -360,6 +361,7 @@ class Until(StrEnum):
     FORGOTTEN = "forgotten"
     DETACHED = "detached"
     EMPTY = "empty"
+    REDIRECTING = "redirecting"
     READY = "ready"
     HANDED_OVER = "handed-over"
     RESTARTED = "restarted"

@@ -47,6 +47,11 @@ class Seat:
         """Zone, rack and host."""
         return self.zone, self.rack, self.host
 
+    @property
+    def stays_as_spare(self) -> bool:
+        """Whether its server keeps running if no shard needs it. A pod ends with its place in a shard."""
+        return not self.leaving and not self.shard
+
     def __eq__(self, other: object) -> bool:
         return self.name == other.name if isinstance(other, Seat) else NotImplemented
 

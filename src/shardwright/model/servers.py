@@ -51,6 +51,11 @@ class Servers(Protocol):
         """If `maxmemory` is a share: one item for each host whose memory is known."""
 
 
+def staying_servers(servers: Servers) -> tuple[Seat, ...]:
+    """All servers that may be members. Which of them are the spares depends on a cluster's past, not on its spec."""
+    return (*servers.nodes, *(seat for seat in servers.spares if seat.stays_as_spare))
+
+
 def settings_on(servers: Servers, host: str) -> dict[str, str]:
     """The `settings` and `live` of the servers on a host. They lack a share whose bytes are unknown."""
     settings = dict(servers.settings)

@@ -28,7 +28,7 @@ def _settings(site):
     places = {}
     for place in (*members.places, *members.sentinels):
         settings = members.settings(place)
-        # A spare is held, and gets the settings when it joins.
+        # A spare may be held, and a new one gets the settings when it joins.
         if members.is_spare(place):
             settings = {"users": settings["users"]}
         # A deploy leaves users alone that the spec does not name.

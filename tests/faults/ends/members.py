@@ -57,7 +57,8 @@ class Members(Servers):
         if not self.sharded:
             return False
         with Connection(place, self.password) as server:
-            return len(server.call("CLUSTER", "NODES").splitlines()) == 1
+            rows = [line.split() for line in server.call("CLUSTER", "NODES").splitlines()]
+        return any("myself,master" in row[2] and len(row) == 8 for row in rows)
 
     def run_id(self, place):
         with suppress(OSError, Refusal), Connection(place, self.password) as server:

@@ -1,4 +1,4 @@
-"""A spare serves no client. Which server is the spare depends on the cluster's past, not on the spec."""
+"""A new spare serves no client. Which server is the spare depends on the cluster's past, not on the spec."""
 
 import json
 import re

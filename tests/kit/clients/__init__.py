@@ -6,6 +6,7 @@ login and CA. Its arguments are a library, a verb and keys. It prints the value 
     write     sets each key to the library's name, then reads it
     read      reads from the primaries
     replica   reads from the replicas, with the library's option for that
+    serve     like write, but takes a pipe with one key a line, and goes on after an error (see `application.py`)
 
 Libraries are installed once, in the user's cache. If a tool is missing or a download fails, the test is skipped with the
 reason.

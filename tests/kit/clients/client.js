@@ -51,8 +51,21 @@ async function nodeRedis() {
   return client;
 }
 
+async function serve(client, pipe) {
+  client.off("error", fail).on("error", console.error);
+  for await (const key of require("node:readline").createInterface({ input: fs.createReadStream(pipe) })) {
+    try {
+      await client.set(key, library);
+      console.log(await client.get(key));
+    } catch (error) {
+      console.log(JSON.stringify(String(error)));
+    }
+  }
+}
+
 async function main() {
   const client = await (library === "ioredis" ? ioredis() : nodeRedis());
+  if (verb === "serve") await serve(client, keys.pop());
   for (const key of keys) {
     if (verb === "write") await client.set(key, library);
     console.log(await client.get(key));

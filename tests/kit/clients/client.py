@@ -2,8 +2,10 @@
 
 import json
 import sys
+from pathlib import Path
 
 from redis.cluster import ClusterNode, LoadBalancingStrategy, RedisCluster
+from redis.exceptions import RedisClusterException, RedisError
 from redis.sentinel import Sentinel
 
 
@@ -20,9 +22,21 @@ def connect(given, replica):
     return RedisCluster(startup_nodes=[ClusterNode(*place) for place in places], **options)
 
 
+def serve(client, library, pipe):
+    with Path(pipe).open() as lines:
+        for line in lines:
+            try:
+                client.set(line.strip(), library)
+                print(client.get(line.strip()).decode(), flush=True)
+            except (RedisError, RedisClusterException) as error:
+                print(repr(error), flush=True)
+
+
 if __name__ == "__main__":
     library, verb, *keys = sys.argv[1:]
     client = connect(json.load(sys.stdin), verb == "replica")
+    if verb == "serve":
+        serve(client, library, keys.pop())
     for key in keys:
         if verb == "write":
             client.set(key, library)

@@ -128,7 +128,7 @@ def _gossip(s: FakeServer, to: Peer) -> tuple[Gossip, ...]:
     known = [
         p
         for p in s.peers.values()
-        if p is not to and not p.handshake and not p.no_address and (p.link is not None or p.slots)
+        if p is not to and not p.handshake and not p.no_address and (p.link is not None or p.slots or p.pfail)
     ]
     doubtful = [p for p in known if p.pfail]
     steady = [p for p in known if not p.pfail]

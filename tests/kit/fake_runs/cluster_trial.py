@@ -116,7 +116,15 @@ class ClusterTrial(Trial):
         environment = environment_of(fields)
         session = self.session(fields, DEPLOY, Effects())
         members = [server for server in self.cluster.servers if server.peers]
-        if len(members) != environment.spec.nodes_wanted or self._fewest_replicas() != environment.spec.replicas:
+        leaving = {host.name for host in environment.spec.hosts if host.leaving}
+        spares = [one for one in members if not (one.owned or one.myself.replica or one.seat.host in leaving)]
+        yield from (
+            f"the spare {one.seat} has keys or refuses clients" for one in spares if len(one.store) or not one.ok
+        )
+        if (
+            len(members) - len(spares) != environment.spec.nodes_wanted
+            or self._fewest_replicas() != environment.spec.replicas
+        ):
             yield f"{len(members)} members, and a shard with {self._fewest_replicas()} replicas"
         yield from (f"a note on {host}" for host in self.hosts.notes)
         for server in members:
@@ -130,7 +138,8 @@ class ClusterTrial(Trial):
             if sum(not peer.handshake for peer in server.peers.values()) != len(members) - 1:
                 yield f"a former member in the view of {server.seat}"
             for name, value in settings_in(session.site.wanted[server.seat], server.product, server.version).items():
-                if server.settings[name] != value and _matters(name, server):
+                is_hold_of_spare = server in spares and name.startswith("repl-diskless-sync")
+                if server.settings[name] != value and _matters(name, server) and not is_hold_of_spare:
                     yield f"{name} {server.settings.get(name)} on {server.seat}"
 
     def _fewest_replicas(self) -> int:

@@ -241,7 +241,10 @@ def assert_proved(made: Lab, *, live: Mapping[str, str] | None = None) -> None:
     Ignores nodes in handshake: if two servers are introduced a second time, one appears for a moment with a made-up ID.
     Waits for links, because servers close and reopen them after a slow reply.
     """
-    members = made.topology.nodes
+    members = [*made.topology.nodes]
+    first = client(port_of(members[0]), made.password, made.transport.endpoint(members[0]).host)
+    without_shard = {row["port"] for row in met(first).values() if row["role"] == "master" and not row["slots"]}
+    members += [seat for seat in made.topology.spares if not seat.leaving and port_of(seat) in without_shard]
     views = []
     for node in members:
         one = client(port_of(node), made.password, made.transport.endpoint(node).host)

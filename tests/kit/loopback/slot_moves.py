@@ -10,6 +10,7 @@ from pathlib import Path
 
 import pytest
 import redis
+from redis.exceptions import MovedError
 from tests.kit.loopback.clusters import Lab, assert_proved, lab, nodes_of, port_of, product_of
 from tests.kit.loopback.servers import Server
 from tests.kit.traffic.writer import Told
@@ -151,6 +152,14 @@ def assert_nothing_lost(made: Lab, told: Told, index: int = 0, *, least: int = 1
     with redis.RedisCluster("127.0.0.1", port, password=made.password, decode_responses=True) as client:
         assert [k for k, v in told.acknowledged.items() if client.get(k) != v] == []
     assert told.misread == []
+
+
+def assert_empty_and_redirecting(made: Lab, indices: Collection[int]) -> None:
+    for n in indices:
+        assert made[n].dbsize() == 0
+        assert made[n].info("replication")["role"] == "master"
+        with pytest.raises(MovedError):
+            made[n].get("any key")
 
 
 def assert_alone_and_empty(made: Lab, indices: Collection[int]) -> None:

@@ -53,7 +53,12 @@ def judge(topology: Topology, cluster: FakeCluster) -> list[str]:
     """Find everything that is wrong with the cluster, in the servers' memory. Does not use the code under test."""
     wrong: list[str] = []
     servers = {server.seat: server for server in cluster.servers}
-    ids = {servers[node].id for node in topology.nodes}
+    staying = [seat for seat in topology.spares if not seat.leaving and not seat.shard]
+    spares = [servers[seat] for seat in staying if seat in servers and servers[seat].peers]
+    ids = {servers[node].id for node in topology.nodes} | {spare.id for spare in spares}
+    for spare in spares:
+        if spare.myself.replica or spare.owned or len(spare.store):
+            wrong.append(f"the spare {spare.seat} is still in a shard")
     claimed = 0
     for shard in topology.shards:
         members = [servers[node] for node in shard.members]
@@ -73,7 +78,7 @@ def judge(topology: Topology, cluster: FakeCluster) -> list[str]:
     if claimed != ALL:
         wrong.append(f"{16384 - claimed.bit_count()} slots have no owner")
     truth = {s.id: (s.myself.replica, s.myself.primary_id, s.owned) for s in servers.values()}
-    for server in (servers[node] for node in topology.nodes):
+    for server in (*(servers[node] for node in topology.nodes), *spares):
         wrong += _views(server, ids, truth, topology)
     return wrong
 

@@ -35,7 +35,7 @@ def test_a_server_that_runs_without_a_place_is_still_shown() -> None:
     converge(wanted, RunContext(cluster.transport(), cluster.clock, cluster.prober()))
     cluster.kill(cluster[7])
     lines = [line.split() for line in status_text(verify(wanted, read_state(wanted, cluster.transport()))).splitlines()]
-    assert {line[2]: line[3] for line in lines if unused[0].name in line or unused[1].name in line} == {
+    assert {line[2]: line[3] for line in lines if line[2:3] in ([unused[0].name], [unused[1].name])} == {
         unused[0].name: "spare",
         unused[1].name: "unreachable",
     }

@@ -1,4 +1,4 @@
-"""Tells the members of a cluster from its spares, which serve no client.
+"""Tells the members of a cluster from its spares, which have no data.
 
 The spec says only how many spares there are. A deploy keeps the members that a cluster has, so the servers must be asked.
 """

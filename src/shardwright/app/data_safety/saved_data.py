@@ -16,6 +16,7 @@ from shardwright.model.progress import reporting
 from shardwright.model.report import Report
 from shardwright.model.run import Command
 from shardwright.model.seat import Seat
+from shardwright.model.servers import staying_servers
 from shardwright.model.slot_steps import FinishSlot, MigrateSlots
 from shardwright.model.wording import count
 from shardwright.modes.mode import RunResult
@@ -34,14 +35,17 @@ def save_moved_data(session: Session, context: RunContext, result: RunResult) ->
     """
     persistence, report = session.environment.spec.persistence, result.report
     names = {*_with_moved_slots(session, report)}
+    # With its old keys on its disk, an emptied primary would import their slots after a crash.
+    emptied = {row.node for row in report.spares if row.role == "spare" and not row.keys} if names else set()
     if not persistence.aof:
         names.update(_with_old_snapshots(session))
     rows = (row for shard in report.shards for row in (shard.primary, *shard.replicas))
     names &= {row.node for row in rows if row is not None and row.keys}
-    seats = [seat for seat in session.mode.servers.nodes if seat.name in names]
+    names = names | emptied if persistence.aof or persistence.save else emptied
+    seats = [seat for seat in staying_servers(session.mode.servers) if seat.name in names]
     if persistence.aof:
         sync_append_only_files(session, context, seats)
-    elif persistence.save and seats:
+    elif seats:
         with reporting(session.progress, _PHASE, count(len(seats), "server")):
             session.steps.add(*map(SaveSnapshot, seats))
             _require_saved(save_snapshots(seats, _phase(seats), context))

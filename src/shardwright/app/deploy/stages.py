@@ -37,6 +37,7 @@ from shardwright.model.report import Finding
 from shardwright.model.run import Command
 from shardwright.model.saved_plan import SavedPlan
 from shardwright.model.seat import Seat
+from shardwright.model.servers import staying_servers
 from shardwright.modes.mode import PlanPreview
 from shardwright.modes.replication.recovery import Recovery
 from shardwright.modes.run_context import RunContext
@@ -449,7 +450,7 @@ class Deploy:
     def _save_taken_settings(self, phase: Phase) -> None:
         """The plan of this phase had all consents, and a server now runs with its settings. So files may have them."""
         restarted = {step.node for step in phase.steps if isinstance(step, Restart)}
-        if restarted and restarted.intersection(self.session.environment.servers.nodes):
+        if restarted and restarted.intersection(staying_servers(self.session.environment.servers)):
             self._save_settings(None)
         elif names := {step.setting for step in phase.steps if isinstance(step, Configure) and not step.temporary}:
             self._save_settings(names)

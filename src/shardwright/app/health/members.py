@@ -124,9 +124,12 @@ def _node_members(asked: str, myself: PeerView, peers: Sequence[PeerView]) -> li
     nodes = [myself, *(peer for peer in peers if not peer.handshake)]
     places = {node.id: (node.address, node.port) for node in nodes}
     places[myself.id] = (myself.address or asked, myself.port)
+    in_shards = {node.primary_id or node.id for node in nodes if node.primary_id or node.slots}
     members = []
     for node in nodes:
         up = node is myself or (node.health is Health.OK and node.linked)
+        if up and in_shards and node.role is Role.PRIMARY and node.id not in in_shards:
+            continue  # a spare, which only redirects clients
         primary = places.get(node.primary_id) if node.primary_id else None
         member = _member(places[node.id], "primary" if node.role is Role.PRIMARY else "replica", up, primary)
         member["slots"] = [[part.first, part.last] for part in node.slots.ranges()]

@@ -89,7 +89,9 @@ def _context(session: Session) -> Iterator[RunContext]:
 
 def _chosen(session: Session, running: Collection[Seat]) -> tuple[Seat, ...]:
     sentinels = (seat for seat in running if seat_name(seat) != seat.name and not seat.leaving)
-    seats = [seat for seat in (*session.environment.servers.nodes, *sentinels) if seat not in session.down]
+    servers = session.environment.servers
+    spares = (seat for seat in servers.spares if seat.stays_as_spare and seat in running)  # they may be members
+    seats = [seat for seat in (*servers.nodes, *spares, *sentinels) if seat not in session.down]
     return choose([seat for seat in seats if seat.host not in session.platform.left_out], session.request.servers)
 
 

@@ -21,6 +21,7 @@ from shardwright.model.process import seat_name
 from shardwright.model.progress import PhaseProgress
 from shardwright.model.report import Report, Severity
 from shardwright.model.seat import Seat
+from shardwright.model.servers import staying_servers
 from shardwright.model.wire import Silence
 from shardwright.model.wording import listed
 from shardwright.modes.replication.control.last_writes import TIMEOUT, await_loaded, end_pause_of_stop, read_copies
@@ -167,7 +168,7 @@ class _Starting(Job[StartStep]):
     def _resume_running(self) -> None:
         """Let the servers that run take writes, and wait until they have loaded their data."""
         with self.session.context() as context:
-            end_pause_of_stop(self.session.environment.servers.nodes, context.transport)
+            end_pause_of_stop(staying_servers(self.session.environment.servers), context.transport)
             if not self.session.environment.spec.mode.sharded:
                 undo_leftovers(self.session.environment.servers, context, sharded=False, only=STOP_FENCE)
             await_loaded(self.session.environment.servers.nodes, context)

@@ -22,7 +22,7 @@ from shardwright.app.restore.planned_servers import Hosts, planned_rooms, planne
 from shardwright.app.restore.preflight import require_copyable, require_fit
 from shardwright.app.restore.seed_boot import NO_FILES, memory_obstacle, obstacle, way
 from shardwright.app.restore.seed_transfer import likely_readers, route
-from shardwright.app.restore.seeds import seeds_of
+from shardwright.app.restore.seeds import seeds_of, spares_by_disk
 from shardwright.app.restore.source import check_deferred, expiry_notes, open_backup
 from shardwright.app.session import Session
 from shardwright.backups.control.set_reader import SetReader
@@ -32,6 +32,7 @@ from shardwright.model.hazard_kind import HazardKind
 from shardwright.model.option_words import ENVIRONMENT
 from shardwright.model.plan import Hazard, SetAside
 from shardwright.model.progress import reporting
+from shardwright.model.servers import staying_servers
 from shardwright.model.wording import count
 from shardwright.modes.replication.control.survey import stopped_servers
 from shardwright.modes.replication.survey import NO_SERVER
@@ -228,15 +229,18 @@ def damaged_files(session: Session) -> tuple[SetAside, ...]:
     found, unfinished = session.site.data()
     if not found or unfinished or session.environment.spec.kubernetes is not None:
         return ()
-    seats = session.environment.servers.nodes
+    servers = session.environment.servers
+    seats = staying_servers(servers)
     # A server that ends again and again may have counted as running at the last look, so ask the ports now.
     with session.context() as context:
         silences = stopped_servers(seats, context.transport).values()
-    if sum(silence.reason in NO_SERVER for silence in silences) < len(seats):
+    if sum(silence.reason in NO_SERVER for silence in silences) < len(servers.nodes):
         return ()
     disks = session.site.disks(seats)
     if any(seat not in disks for seat in seats):
         return ()
+    spares = spares_by_disk(disks)
+    disks = {seat: disk for seat, disk in disks.items() if seat not in spares}
     if any(disk.unknown or (disk.position and not disk.damage) for disk in disks.values()):
         return ()
     damages = {seat: disk.damage for seat, disk in disks.items() if disk.damage}
@@ -249,7 +253,10 @@ def damaged_files(session: Session) -> tuple[SetAside, ...]:
         # Without `into`, this consent means the restore of lost shards.
         hint = f"if that is what you want: --data into=new --data allow={HazardKind.LOSES_SHARD}"
         raise refusal.offering_restore(hint)
-    return tuple(SetAside(seat, f"they are damaged ({damage}), and given up") for seat, damage in damages.items())
+    steps = [SetAside(seat, f"they are damaged ({damage}), and given up") for seat, damage in damages.items()]
+    if steps:
+        steps += [SetAside(seat, "they are those of a spare of the old cluster") for seat in spares]
+    return tuple(steps)
 
 
 def give_up(session: Session, steps: tuple[SetAside, ...]) -> None:

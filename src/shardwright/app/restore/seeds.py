@@ -10,11 +10,13 @@ from shardwright.app.environment import Environment
 from shardwright.backups.backup_modules import module_obstacle
 from shardwright.backups.control.ask_servers import ask, read_info
 from shardwright.model.backup import BackupSet, ShardSnapshot
+from shardwright.model.disk import Disk
 from shardwright.model.seat import Seat
 from shardwright.model.shard_state import ShardState
 from shardwright.model.slots import ALL_SLOTS
 from shardwright.modes.cluster.control.restore import seeds as cluster_seeds
 from shardwright.modes.cluster.mode import ClusterMode
+from shardwright.modes.cluster.survey import is_of_spare
 from shardwright.modes.cluster.topology import Topology as ClusterTopology
 from shardwright.modes.run_context import RunContext
 from shardwright.modes.sentinel.control import seeds as sentinel_seeds
@@ -68,6 +70,11 @@ def seeds_of(environment: Environment, primary: str = "") -> Seeds:
         return _ClusterSeeds(mode.topology)
     assert isinstance(mode, SentinelMode)
     return _PrimarySeed((mode.with_primary(primary) if primary else mode).topology)
+
+
+def spares_by_disk(disks: Mapping[Seat, Disk]) -> list[Seat]:
+    """The servers that have no data by their own node lists, but may keep the old cluster alive among the seeds."""
+    return [seat for seat, disk in disks.items() if is_of_spare(disk)]
 
 
 @dataclass(frozen=True, slots=True)

@@ -26,6 +26,7 @@ _FIXES = {
     "duplicate-node-id": (Fix.PERSON, "an identity for each node"),
     "dead-member": (Fix.PERSON, "only the members of cluster.yml"),
     "unknown-member": (Fix.PERSON, "only the members of cluster.yml"),
+    "spare-in-cluster": (Fix.LIVE, "spares without slots and copies"),
     "address-differs": (Fix.PERSON, "the addresses of cluster.yml"),
     "link-down": (Fix.PERSON, "bus links between all nodes"),
     "views-differ": (Fix.PERSON, "the same view on all nodes"),

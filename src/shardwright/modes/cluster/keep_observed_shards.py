@@ -48,7 +48,7 @@ def _fitted(topology: Topology, state: ClusterState) -> Topology:
     if any(seat.shard for seat in topology.nodes):
         return topology
     state = after_promotions(state)
-    members = [s for s in topology.spares if not s.leaving and s in state.nodes]
+    members = [s for s in topology.spares if not s.leaving and _has_role(s, state)]
     pool = [*topology.nodes, *members]
     leaders = _leading(pool, len(topology.shards), state)
     if not leaders:
@@ -69,6 +69,12 @@ def _fitted(topology: Topology, state: ClusterState) -> Topology:
         shards=shards,
         spares=tuple(n for n in (*topology.nodes, *topology.spares) if n not in taken),
     )
+
+
+def _has_role(spare: Seat, state: ClusterState) -> bool:
+    """A spare that only redirects clients must not take the place of a member that is down."""
+    node = state.nodes.get(spare)
+    return node is not None and (not node.idle or bool(state.replicas_of(node)))
 
 
 def _leading(pool: Iterable[Seat], shards: int, state: ClusterState) -> list[Seat]:

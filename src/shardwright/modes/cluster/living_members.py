@@ -40,7 +40,7 @@ def obstacle(topology: Topology, state: ClusterState) -> Obstacle | None:
     for stranger in state.strangers:
         address = stranger.address, stranger.port
         has_failed = stranger.dead or is_displaced(state, stranger) or address in stopped
-        if stranger.slots or not has_failed:
+        if stranger.slots or not (has_failed or stranger.is_running_spare):
             return _still_running(topology, stranger)
     return None
 

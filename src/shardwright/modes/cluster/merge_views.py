@@ -33,7 +33,7 @@ def merge_views(observation: Observation, spares: Collection[Seat] = ()) -> Clus
     addresses = {view.id: (view.address, view.port) for view in views.values()}
     nodes = {seat: _node(view, addresses) for seat, view in views.items()}
     strangers = _strangers(views, frozenset(addresses))
-    gone = frozenset(s.id for s in strangers if s.dead and not s.slots)
+    gone = frozenset(s.id for s in strangers if s.may_be_spare or (s.dead and not s.slots))
     return ClusterState(
         nodes=nodes,
         silences={e: s for e, s in sorted(observation.silences.items()) if e not in spares},
@@ -48,10 +48,10 @@ def merge_views(observation: Observation, spares: Collection[Seat] = ()) -> Clus
     )
 
 
-def with_views(state: ClusterState, changed: Mapping[Seat, NodeView]) -> ClusterState:
+def with_views(state: ClusterState, changed: Mapping[Seat, NodeView], spares: Collection[Seat] = ()) -> ClusterState:
     """The state with some views replaced. It keeps what the hosts have told about restarts, addresses and memory."""
     views = {**state.views, **state.resting, **changed}
-    seen = merge_views(Observation(views, {**state.silences, **state.absent}), {*state.resting, *state.absent})
+    seen = merge_views(Observation(views, {**state.silences, **state.absent}), {*state.resting, *state.absent, *spares})
     seen = replace(
         seen, storage_losses=state.storage_losses, own_settings=state.own_settings, restarted=state.restarted
     )
@@ -119,7 +119,22 @@ def _strangers(views: Mapping[Seat, NodeView], asked: frozenset[NodeId]) -> tupl
             if peer.id not in asked and not peer.handshake:
                 slots = peer.slots - _outdated_slots(view, views.values())
                 seen[peer.id].append((seat, replace(peer, slots=slots)))
-    return tuple(_stranger(node_id, lines) for node_id, lines in sorted(seen.items()))
+    return tuple(_stranger(node_id, lines, views) for node_id, lines in sorted(seen.items()))
+
+
+def _may_be_spare(node_id: NodeId, lines: list[tuple[Seat, PeerView]], views: Mapping[Seat, NodeView]) -> bool:
+    if any(peer.slots or peer.role is Role.REPLICA for _, peer in lines):
+        return False
+    for seat, view in views.items():
+        if seat.shard:
+            return False  # pods keep no spares, and another deployment may get their addresses
+        partners = [partner for _, partner in (*view.myself.migrating, *view.myself.importing)]
+        if node_id == view.myself.primary_id or node_id in partners:
+            return False  # it may have the first keys of a new shard
+    # A node that the cluster does not know yet is a foreign one, which a MEET would bring in.
+    owners = {seat for seat, view in views.items() if view.myself.slots}
+    listing = owners.intersection(seat for seat, _ in lines)
+    return len(listing) > 1 or (bool(owners) and listing == owners)
 
 
 def _outdated_slots(view: NodeView, views: Collection[NodeView]) -> SlotSet:
@@ -131,7 +146,7 @@ def _outdated_slots(view: NodeView, views: Collection[NodeView]) -> SlotSet:
     return SlotSet.of(*(slot for slot in imported if any(slot in other.myself.slots for other in views)))
 
 
-def _stranger(node_id: NodeId, lines: list[tuple[Seat, PeerView]]) -> StrangerState:
+def _stranger(node_id: NodeId, lines: list[tuple[Seat, PeerView]], views: Mapping[Seat, NodeView]) -> StrangerState:
     latest = max((peer for _, peer in lines), key=lambda p: (bool(p.address), p.epoch))
     slots = SlotSet()
     for _, peer in lines:
@@ -143,6 +158,7 @@ def _stranger(node_id: NodeId, lines: list[tuple[Seat, PeerView]]) -> StrangerSt
         health=min((peer.health for _, peer in lines), key=_HEALTH_ORDER.index),
         slots=slots,
         known_by=tuple(seat for seat, _ in lines),
+        may_be_spare=_may_be_spare(node_id, lines, views),
     )
 
 

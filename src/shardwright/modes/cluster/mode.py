@@ -114,7 +114,7 @@ class ClusterMode:
 
         topology = self._reached(context)
         state = read_state(topology, context.transport)
-        members = {seat: view for seat, view in state.views.items() if view.peers and not seat.leaving}
+        members = {seat: view for seat, view in state.working_views.items() if view.peers and not seat.leaving}
         shards = by_shard(members, state.data_of)
         return tuple(upgrade_hazards(restarted, shards, self.spec.replicas, topology.settings, context))
 

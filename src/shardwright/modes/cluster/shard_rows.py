@@ -7,6 +7,7 @@ from shardwright.model.seat import Seat
 from shardwright.model.slots import SlotSet
 from shardwright.modes.cluster.observation import NodeView, Role
 from shardwright.modes.cluster.shard_copies import lag_of, primary_of
+from shardwright.modes.cluster.spares import redirecting_spares
 from shardwright.modes.cluster.state import ClusterState, NodeState
 from shardwright.modes.cluster.topology import Shard, Topology
 
@@ -19,10 +20,11 @@ def shard_rows(topology: Topology, state: ClusterState) -> tuple[ShardRow, ...]:
 def spare_rows(topology: Topology, state: ClusterState) -> tuple[MemberRow, ...]:
     """A row for each server that `cluster.yml` names but no shard needs.
 
-    Servers outside the cluster have the role `spare`.
+    Servers outside the cluster, and members that only redirect clients, have the role `spare`.
     """
+    idle = {**state.resting, **{seat: state.nodes[seat].view for seat in redirecting_spares(topology, state)}}
     return tuple(
-        _outside(seat, state.resting[seat]) if seat in state.resting else _member(seat, state.nodes.get(seat), None)
+        _outside(seat, idle[seat]) if seat in idle else _member(seat, state.nodes.get(seat), None)
         for seat in topology.spares
     )
 

@@ -54,6 +54,12 @@ class NodeState:
         """The slots that the node itself claims to own."""
         return self.view.myself.slots
 
+    @property
+    def idle(self) -> bool:
+        """Whether it is a member without a shard: a primary that has peers, but no slots and no keys."""
+        has_data = self.slots or self.view.keys or self.view.myself.importing
+        return self.role is Role.PRIMARY and bool(self.knows) and not has_data
+
 
 @dataclass(frozen=True, slots=True)
 class StrangerState:
@@ -68,6 +74,7 @@ class StrangerState:
         health: the best health that any node reports for it.
         slots: the slots that any node lists as its own.
         known_by: the seats that list it.
+        may_be_spare: whether it is a member without a shard, such as a spare whose port has left `cluster.yml`.
     """
 
     id: NodeId
@@ -76,6 +83,12 @@ class StrangerState:
     health: Health
     slots: SlotSet
     known_by: tuple[Seat, ...]
+    may_be_spare: bool = False
+
+    @property
+    def is_running_spare(self) -> bool:
+        """Whether it `may_be_spare`, and a member counts it as running."""
+        return self.may_be_spare and self.health is Health.OK and not self.dead
 
     @property
     def dead(self) -> bool:
@@ -127,8 +140,8 @@ class ClusterState:
         disputes: slots that several nodes claim.
         open_slots: slots that are marked as moving.
         groups: sets of nodes that are connected because they know each other. One group means one cluster.
-        agreed: whether all views have the same nodes, roles, primaries and slot owners. Dead nodes without slots do not
-            count, since new nodes never hear of them.
+        agreed: whether all views have the same nodes, roles, primaries and slot owners. Strangers without slots do not
+            count if they are dead or may be spares, since new nodes hear of them late or never.
         resting: spares that answer but are in no cluster with our nodes. They are in no other field.
         absent: spares that gave no view, and why. They are in no other field.
         outdated: servers that need a restart, and the reasons in words.
@@ -184,6 +197,11 @@ class ClusterState:
     def views(self) -> dict[Seat, NodeView]:
         """The view of each observed node."""
         return {seat: node.view for seat, node in self.nodes.items()}
+
+    @property
+    def working_views(self) -> dict[Seat, NodeView]:
+        """The `views` without those of idle nodes, which no setting or restart can harm."""
+        return {seat: node.view for seat, node in self.nodes.items() if not node.idle}
 
     @property
     def links(self) -> dict[Seat, Seat]:

@@ -85,7 +85,15 @@ def survey_shards(
     return tuple(replace(shard, has_votes=has_votes and bool(shard.slots), absences=absences) for shard in shards)
 
 
-def _node_list(answer: ServerAnswer | Silence, disk: Disk) -> _NodeList | None:
+def is_of_spare(disk: Disk) -> bool:
+    """Whether the node list on this disk gives its server no shard."""
+    nodes = _node_list(None, disk)
+    if nodes is None:
+        return False
+    return not (nodes.myself.slots or nodes.myself.primary_id or nodes.myself.importing)
+
+
+def _node_list(answer: ServerAnswer | Silence | None, disk: Disk) -> _NodeList | None:
     running = answer if isinstance(answer, ServerAnswer) else None
     lines = (running.nodes if running else disk.nodes).splitlines()
     text = "\n".join(line for line in lines if line.count(" ") >= 7)

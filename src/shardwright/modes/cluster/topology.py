@@ -46,7 +46,7 @@ class Topology:
         versions: the range of versions, as text.
         spread: the failure domain that no two members of a shard may share: ``none``, ``host``, ``rack`` or ``zone``.
         spares: servers that `cluster.yml` names but no shard needs. They may be silent or alone. Members of the cluster
-            are drained, emptied and forgotten.
+            are drained. Then they redirect clients, or are forgotten if they leave.
         even_primaries: spread the primaries evenly over failure domains in this run. Later runs do not keep it up.
         moves_replicas: let replicas change their shards in this run, so that each shard is in two zones.
         left_out: seats whose configuration files this run does not write. They keep their settings.

@@ -17,6 +17,7 @@ from shardwright.engines.version import Version
 from shardwright.errors import ObservationError, PlanError, SpecError
 from shardwright.model.report import Finding, Severity
 from shardwright.model.seat import Seat
+from shardwright.model.servers import staying_servers
 from shardwright.model.start_state import StartState
 from shardwright.modes.replication.observed_server import ObservedProcess, ObservedServer
 from shardwright.modes.security.tls_phases import SET_LIVE
@@ -192,7 +193,7 @@ def outdated_findings(
     hint = "run a deploy: it restarts servers if that is safe. By hand: restart a primary only after a failover"
     return [
         Finding("restart-needed", Severity.WARNING, seat.name, f"{seat.name}: {'; '.join(outdated[seat])}", hint)
-        for seat in topology.nodes
+        for seat in staying_servers(topology)
         if seat in outdated and not reasons_by_view(topology, views[seat])
     ]
 

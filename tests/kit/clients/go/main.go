@@ -2,6 +2,7 @@
 package main
 
 import (
+	"bufio"
 	"context"
 	"crypto/tls"
 	"crypto/x509"
@@ -52,6 +53,25 @@ func must[T any](value T, err error) T {
 	return value
 }
 
+func forEach(verb string, keys []string, call func(key string, writes bool)) {
+	if verb != "serve" {
+		for _, key := range keys {
+			call(key, verb == "write")
+		}
+		return
+	}
+	for lines := bufio.NewScanner(must(os.Open(keys[0]))); lines.Scan(); {
+		func() {
+			defer func() {
+				if failure := recover(); failure != nil {
+					fmt.Printf("%q\n", failure)
+				}
+			}()
+			call(lines.Text(), true)
+		}()
+	}
+}
+
 func goRedis(given connection, verb string, keys []string) {
 	var client redis.UniversalClient
 	if given.Mode == "sentinel" {
@@ -68,12 +88,12 @@ func goRedis(given connection, verb string, keys []string) {
 		})
 	}
 	defer client.Close()
-	for _, key := range keys {
-		if verb == "write" {
+	forEach(verb, keys, func(key string, writes bool) {
+		if writes {
 			check(client.Set(context.Background(), key, "go-redis", 0).Err())
 		}
 		fmt.Println(must(client.Get(context.Background(), key).Result()))
-	}
+	})
 }
 
 func valkeyGo(given connection, verb string, keys []string) {
@@ -89,12 +109,12 @@ func valkeyGo(given connection, verb string, keys []string) {
 	}
 	client := must(valkey.NewClient(options))
 	defer client.Close()
-	for _, key := range keys {
-		if verb == "write" {
+	forEach(verb, keys, func(key string, writes bool) {
+		if writes {
 			check(client.Do(context.Background(), client.B().Set().Key(key).Value("valkey-go").Build()).Error())
 		}
 		fmt.Println(must(client.Do(context.Background(), client.B().Get().Key(key).Build()).ToString()))
-	}
+	})
 }
 
 func main() {

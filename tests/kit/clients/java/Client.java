@@ -6,6 +6,7 @@ import io.lettuce.core.RedisURI;
 import io.lettuce.core.cluster.RedisClusterClient;
 import io.lettuce.core.codec.StringCodec;
 import io.lettuce.core.masterreplica.MasterReplica;
+import java.io.BufferedReader;
 import java.io.FileInputStream;
 import java.io.InputStreamReader;
 import java.nio.charset.StandardCharsets;
@@ -36,9 +37,23 @@ public class Client {
     Given given = new Gson().fromJson(new InputStreamReader(System.in, StandardCharsets.UTF_8), Given.class);
     if (given.tls) trust(given.ca);
     Commands client = words[0].equals("jedis") ? jedis(given) : lettuce(given, words[1].equals("replica"));
+    if (words[1].equals("serve")) serve(client, words[0], words[2]);
     for (String key : Arrays.copyOfRange(words, 2, words.length)) {
       if (words[1].equals("write")) client.set.accept(key, words[0]);
       System.out.println(client.get.apply(key));
+    }
+    System.exit(0);
+  }
+
+  static void serve(Commands client, String library, String pipe) throws Exception {
+    var lines = new BufferedReader(new InputStreamReader(new FileInputStream(pipe), StandardCharsets.UTF_8));
+    for (String key = lines.readLine(); key != null; key = lines.readLine()) {
+      try {
+        client.set.accept(key, library);
+        System.out.println(client.get.apply(key));
+      } catch (RuntimeException error) {
+        System.out.println(error.toString().replace('\n', ' '));
+      }
     }
     System.exit(0);
   }

@@ -45,7 +45,7 @@ def refuse_harmful_settings(topology: Topology, running: Iterable[Seat], context
         state = read_state(with_defaults, transport)
     refuse_module_removal(topology, state.views, transport)
     ports = context.tls.hazards(running) if context.tls is not None else ()
-    serving = {seat: view for seat, view in state.views.items() if not is_restoring(view)}
+    serving = {seat: view for seat, view in state.working_views.items() if not is_restoring(view)}
     hazards = (*vanished_hazards(topology, state), *ports, *setting_hazards(with_defaults, serving, state.data_of))
     require_consent(Plan((), hazards, ""), context.allowed)
     return [seat for seat, view in state.views.items() if needs_rewrite(topology, view)]

@@ -39,10 +39,10 @@ def find_drift(topology: Topology, context: RunContext, hosts: HostDrift | None 
     """
     transport = context.transport
     names = sorted({*readable_settings(), *(name for name, _ in (*topology.live, *topology.settings))})
-    redirecting = [spare for spare in topology.spares if spare.redirects]
-    state = merge_views(observe(transport, (*topology.nodes, *redirecting), names))
+    observation = observe(transport, (*topology.nodes, *topology.spares), names)
+    fitted = keep_observed_shards(topology, merge_views(observation, topology.spares))
+    state = merge_views(observation, fitted.spares)
     state = replace(state, nodes={seat: node for seat, node in state.nodes.items() if not seat.redirects})
-    fitted = keep_observed_shards(topology, state)
     told = read_users(transport, state.nodes)
     standings, wanted = _standings(state, context), valid(context.security)
     differing = with_other_password(told, context.security.replication)

@@ -67,12 +67,13 @@ def _state_without_losses(topology: Topology, context: RunContext, new: Collecti
         if not state.nodes or any(seat.name not in new for seat in state.silences):
             return None
         vacant = {(silence.address, silence.port) for silence in (*state.silences.values(), *state.absent.values())}
-        for stranger in state.strangers:
+        strangers = [stranger for stranger in state.strangers if not stranger.is_running_spare]
+        for stranger in strangers:
             if stranger.dead or stranger.health is not Health.OK or (stranger.address, stranger.port) in vacant:
                 return None
-        if not state.strangers or topology.inventory_addresses is not None:  # see `vanished_hazards`
+        if not strangers or topology.inventory_addresses is not None:  # see `vanished_hazards`
             break
-        wait.tell(f"whether {state.strangers[0].address} is down: cluster.yml does not name it")
+        wait.tell(f"whether {strangers[0].address} is down: cluster.yml does not name it")
     return state
 
 

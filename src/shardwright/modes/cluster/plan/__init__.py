@@ -11,7 +11,7 @@ The order of the phases keeps the data safe:
 3. Prepare each node alone, introduce the members of each shard, make replicas, and join the shards. Release held
    servers.
 4. Copy functions, then move slots. The new owners have their replicas by then.
-5. Make drained nodes replicas, remove spares, and forget nodes that are gone.
+5. Make drained nodes replicas, reset spares, and forget nodes that are gone. Spares that stay join again.
 6. Change settings on one server, then on the others. Then restart the servers that need it. Settings that need
    the memory of new pods come last.
 7. Move primaries to other nodes, if needed.
@@ -46,11 +46,16 @@ from shardwright.modes.cluster.plan.refusals import (
     still_settling,
 )
 from shardwright.modes.cluster.plan.release import release_phases, with_feeding, without_stranded_holds
-from shardwright.modes.cluster.plan.remove_spares import remove_spares_phase
+from shardwright.modes.cluster.plan.remove_spares import (
+    kept_spares,
+    orphaned_spares_phase,
+    redirect_phase,
+    remove_spares_phase,
+)
 from shardwright.modes.cluster.plan.reset import after_resets, reset_phase
 from shardwright.modes.cluster.plan.reshard import reshard_phase, wait_for_agreement_phase
 from shardwright.modes.cluster.plan.resync_buffers import buffers_phase
-from shardwright.modes.cluster.plan.rolling_restart import restart_idle_phase, rolling_restart
+from shardwright.modes.cluster.plan.rolling_restart import restart_idle_phase, restart_spares_phases, rolling_restart
 from shardwright.modes.cluster.plan.settings import settings_phases
 from shardwright.modes.cluster.plan.slot_owners import Assignment, assign
 from shardwright.modes.cluster.plan.target_memory import higher_limit_phase
@@ -88,13 +93,13 @@ def plan(topology: Topology, state: ClusterState) -> Plan:
     buffers, relieved = buffers_phase(topology, state)
     if buffers is not None:
         later = plan(topology, relieved)
-        risks = (*later.hazards, *setting_hazards(topology, state.views, state.data_of))
+        risks = (*later.hazards, *setting_hazards(topology, state.working_views, state.data_of))
         return Plan((buffers, *later.phases), tuple(dict.fromkeys(risks)), print_of)
     giving_up, lost, remaining = give_up_lost_shards_phase(state)
-    detaching = detach_empty_replicas_phase(state)
+    detaching = detach_empty_replicas_phase(state) or orphaned_spares_phase(topology, state)
     resets, hazards = (detaching, ()) if detaching else reset_phase(topology, remaining)
     if resets is not None:
-        later = plan(topology, after_resets(state, [step.node for step in resets.steps]))
+        later = plan(topology, after_resets(state, [step.node for step in resets.steps], topology.spares))
         return Plan((resets, *later.phases), tuple(dict.fromkeys((*vanished, *hazards, *later.hazards))), print_of)
     state = without_stranded_holds(topology, remaining)
     phases, hazards = _phases(topology, state)
@@ -121,6 +126,7 @@ def _phases(topology: Topology, state: ClusterState) -> tuple[list[Phase | None]
     room = higher_limit_phase(topology, state) if move or handed else None
     drained = replicate_drained_phase(topology, state, assignment)
     dismiss, emptied = remove_spares_phase(topology, state, handed)
+    spares = kept_spares(topology, state, handed)
     succeed = allow_replica_migration_phase(topology, state, (closing, move))
     rolled = rolling_restart(topology, state, assignment)
     joining = introduce or gathering
@@ -145,11 +151,13 @@ def _phases(topology: Topology, state: ClusterState) -> tuple[list[Phase | None]
         move,
         drained,
         dismiss,
-        forget_phase(topology, state),
-        *settings_phases(topology, state, assignment, (prepare, feeding, electable, succeed, room)),
+        forget_phase(topology, state, dismiss),
+        redirect_phase(topology, state, handed),
+        *settings_phases(topology, state, assignment, (prepare, feeding, electable, succeed, room), spares),
         *rolled.phases,
+        *restart_spares_phases(topology, state, spares),
         waiting_settings_phase(topology, state.views, {*state.outdated, *state.restarted}),
         *failover_phases(topology, state, rolled),
     ]
     restarts = (*takeover_hazards(phases), *rolled.hazards)
-    return phases, (*bare, *many, *emptied, *restarts, *setting_hazards(topology, state.views, state.data_of))
+    return phases, (*bare, *many, *emptied, *restarts, *setting_hazards(topology, state.working_views, state.data_of))

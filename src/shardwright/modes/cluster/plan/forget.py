@@ -7,21 +7,26 @@ replicas got their primaries, because a replica can't forget its primary.
 
 from __future__ import annotations
 
-from shardwright.model.plan import Forget, Phase, Until
+from shardwright.model.plan import Forget, Phase, Until, steps_of
 from shardwright.modes.cluster.plan.refusals import is_gone
-from shardwright.modes.cluster.plan.remove_spares import spare_members
+from shardwright.modes.cluster.spares import silent_spare
 from shardwright.modes.cluster.state import ClusterState, StrangerState
 from shardwright.modes.cluster.survivors import is_displaced
 from shardwright.modes.cluster.topology import Topology
 
 
-def forget_phase(topology: Topology, state: ClusterState) -> Phase | None:
-    """Make all nodes forget dead nodes that they list, and spares that an earlier phase has reset."""
+def forget_phase(topology: Topology, state: ClusterState, resets: Phase | None) -> Phase | None:
+    """Make all nodes forget dead nodes that they list, and the spares of the earlier phase `resets`."""
     if topology.down:  # a forgotten member could not come back by itself
         return None
-    staying = list(topology.nodes)
-    gone = {(e, stranger.id) for stranger in state.strangers if is_gone(state, stranger) for e in stranger.known_by}
-    gone |= {(e, spare.id) for spare in spare_members(topology, state) for e in staying}
+    emptied = {step.node for step in steps_of([resets])}
+    staying = {*topology.nodes, *(seat for seat in topology.spares if seat in state.nodes and not seat.redirects)}
+    staying -= emptied
+    gone = {(seat, state.nodes[spare].id) for spare in emptied for seat in staying}
+    for stranger in state.strangers:
+        # A stopped spare is expected back, with this ID.
+        if is_gone(state, stranger) and silent_spare(state, stranger) is None:
+            gone |= {(seat, stranger.id) for seat in stranger.known_by}
     silent = {stranger.id for stranger in state.strangers if may_return(state, stranger)}
     steps = tuple(Forget(seat, node_id, node_id in silent) for seat, node_id in sorted(gone) if seat in staying)
     return Phase("forget", steps, Until.FORGOTTEN, 30.0) if steps else None

@@ -197,6 +197,8 @@ def _live_strangers(state: ClusterState) -> None:
     spares = {(silence.address, silence.port): silence for silence in state.absent.values()}
     running = [stranger for stranger in state.strangers if not stranger.dead and not is_gone(state, stranger)]
     for stranger in running:
+        if stranger.may_be_spare:
+            continue  # it has no data and no vote, so no step depends on it
         spare = spares.get((stranger.address, stranger.port))
         if spare is not None:
             raise ObservationError(

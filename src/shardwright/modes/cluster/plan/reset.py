@@ -73,10 +73,10 @@ def _recopy_hazards(replica: Seat, state: ClusterState) -> Iterator[Hazard]:
     return recopy_hazards(replica, state.differing[replica], primary.seat, primary.view, others)
 
 
-def after_resets(state: ClusterState, emptied: Collection[Seat]) -> ClusterState:
+def after_resets(state: ClusterState, emptied: Collection[Seat], spares: Collection[Seat] = ()) -> ClusterState:
     """The state after these nodes are reset: each is alone and empty, and has a new ID."""
     views = {**state.views, **state.resting}
-    return with_views(state, {seat: view_after_reset(views[seat]) for seat in emptied})
+    return with_views(state, {seat: view_after_reset(views[seat]) for seat in emptied}, spares)
 
 
 def view_after_reset(view: NodeView) -> NodeView:

@@ -89,6 +89,17 @@ def restart_idle_phase(topology: Topology, state: ClusterState) -> Phase | None:
     return Phase("restart", steps, Until.STARTED, START_LIMIT) if steps else None
 
 
+def restart_spares_phases(topology: Topology, state: ClusterState, spares: Collection[Seat]) -> Iterator[Phase]:
+    """Restart those of the `spares` that are outdated, host by host. They come last: only data puts a change to the test."""
+    by_host: dict[str, list[Restart]] = {}
+    for seat in sorted(spares):
+        if seat in state.nodes and state.outdated.get(seat) and seat not in state.unmanaged:
+            require_upgrade_path(topology, seat, state.nodes[seat].view)
+            by_host.setdefault(seat.host, []).append(_restart_step(topology, seat, state))
+    for steps in by_host.values():
+        yield Phase("restart", tuple(steps), Until.RESTARTED, START_LIMIT + len(state.nodes))
+
+
 def _restart_step(topology: Topology, node: Seat, state: ClusterState) -> Restart:
     view = state.nodes[node].view
     rewrite = may_have_damaged_aof(view) or needs_rewrite(topology, view)

@@ -12,44 +12,55 @@ all data. But with `save ""`, no snapshot is made: the server would load that ol
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Mapping
 
 from shardwright.model.plan import Configure, Phase, steps_of
+from shardwright.model.seat import Seat
 from shardwright.model.servers import settings_on
+from shardwright.modes.cluster.observation import NodeView
 from shardwright.modes.cluster.plan import allow_replica_migration
 from shardwright.modes.cluster.plan.form import forming_settings
 from shardwright.modes.cluster.plan.slot_owners import Assignment
-from shardwright.modes.cluster.state import ClusterState, NodeState
+from shardwright.modes.cluster.spares import view_without_hold
+from shardwright.modes.cluster.state import ClusterState
 from shardwright.modes.cluster.topology import Topology
 from shardwright.modes.settings.leftovers import lost_defaults
 from shardwright.modes.settings.setting_trials import setting_phases, setting_steps, untried_settings
 
 
 def settings_phases(
-    topology: Topology, state: ClusterState, assignment: Assignment, before: Iterable[Phase | None]
+    topology: Topology,
+    state: ClusterState,
+    assignment: Assignment,
+    before: Iterable[Phase | None],
+    spares: Mapping[Seat, NodeView],
 ) -> tuple[Phase, ...]:
-    """Change every setting that differs, and restore the settings that the phases `before` change temporarily."""
+    """Change every setting that differs, and restore the settings that the phases `before` change temporarily.
+
+    The `spares` get the settings, too, but try none: they have no data to try them on.
+    """
     earlier = {step for step in steps_of(before) if isinstance(step, Configure)}
     borrowed = {(step.node, step.setting) for step in earlier if step.temporary}
-    differs = [
-        step
-        for node in topology.nodes
-        for step in setting_steps(node, state.nodes[node].view, _wanted(topology, state, state.nodes[node]))
-        if step not in earlier and step.setting not in topology.resize.waiting
-    ]
+    views = {node: state.nodes[node].view for node in topology.nodes}
+    views |= {seat: view_without_hold(topology, view) for seat, view in spares.items()}
+    differs: list[Configure] = []
+    for seat, view in views.items():
+        for step in setting_steps(seat, view, _wanted(topology, state, view)):
+            if step not in earlier and step.setting not in topology.resize.waiting:
+                differs.append(step)
     asked = [node for node in topology.nodes if node not in topology.left_out]
-    untried = untried_settings(differs, {node: state.nodes[node].view for node in asked})
+    untried = untried_settings(differs, {node: views[node] for node in asked})
     doubted = {pair for pair in untried if pair[0] in {name for _, name in state.refused}}
     steps = [s for s in differs if (s.node, s.setting) not in borrowed | state.refused and s.pair not in doubted]
     wanted = dict((*topology.settings, *topology.live))
-    borrowed = {(node, name) for node, name in borrowed if node in topology.nodes}
+    borrowed = {(node, name) for node, name in borrowed if node in views}
     back = tuple(Configure(node, name, wanted[name]) for node, name in sorted(borrowed) if name in wanted)
     primaries = {assignment.primary_of(shard) for shard in topology.shards}
-    memory = {node: seen.view.memory_used for node, seen in state.nodes.items()}
-    return setting_phases(steps, untried - doubted, primaries, memory, back)
+    memory = {seat: view.memory_used for seat, view in views.items()}
+    return setting_phases(steps, untried - doubted, {*primaries, *spares}, memory, back)
 
 
-def _wanted(topology: Topology, state: ClusterState, node: NodeState) -> dict[str, str]:
+def _wanted(topology: Topology, state: ClusterState, node: NodeView) -> dict[str, str]:
     """The settings that the server should have.
 
     If this run leaves the server's configuration file as it is, these are only temporary settings that an earlier run
@@ -57,10 +68,10 @@ def _wanted(topology: Topology, state: ClusterState, node: NodeState) -> dict[st
     set together, so if the server has only some of these values, they are its own.
     """
     wanted = settings_on(topology, node.seat.host)
-    defaults = lost_defaults(topology, node.view.settings)
+    defaults = lost_defaults(topology, node.settings)
     if node.seat not in topology.left_out:
         return {**wanted, **defaults, **state.own_settings.get(node.seat, {})}
-    now = node.view.settings
+    now = node.settings
     forming = {row.name: value for row, value in forming_settings(topology).items()}
     lent = forming if all(now.get(n) == value for n, value in forming.items()) else {}
     lent |= {name: now[name] for name in (allow_replica_migration.SETTING,) if name in now}

@@ -7,6 +7,7 @@ from dataclasses import replace
 from shardwright.model.endpoint import NodeId
 from shardwright.model.hazard_kind import HazardKind
 from shardwright.model.plan import Hazard
+from shardwright.model.seat import Seat
 from shardwright.modes.cluster.observation import Role
 from shardwright.modes.cluster.state import ClusterState, StrangerState
 from shardwright.modes.cluster.survivors import lost_owners
@@ -23,6 +24,9 @@ def vanished_nodes(topology: Topology, state: ClusterState) -> dict[NodeId, Vani
     if declared is None:
         return {}
     strangers = [s for s in state.strangers if s.address and (s.address, s.port) not in declared]
+    # A primary that has failed over looks like a spare, but then its shard lacks a member.
+    is_complete = all(_has_shard(seat, state) for seat in topology.nodes)
+    strangers = [s for s in strangers if not (s.may_be_spare and (is_complete or not s.dead))]
     return {s.id: Vanished((s.address, s.port), _role(s, state), s.dead) for s in strangers}
 
 
@@ -41,6 +45,11 @@ def vanished_hazards(topology: Topology, state: ClusterState) -> tuple[Hazard, .
     for node_id in hazards.keys() & lost.keys():
         hazards[node_id] = replace(hazards[node_id], code=HazardKind.LOSES_SHARD, slots=lost[node_id])
     return tuple(hazards.values())
+
+
+def _has_shard(seat: Seat, state: ClusterState) -> bool:
+    node = state.nodes.get(seat)
+    return node is not None and bool(node.slots or node.primary_id)
 
 
 def _role(stranger: StrangerState, state: ClusterState) -> str:

@@ -11,6 +11,7 @@ from collections.abc import Iterable
 
 from shardwright.model.report import Finding, Report, Severity
 from shardwright.modes.cluster.shard_rows import shard_rows, slots_elsewhere, spare_rows
+from shardwright.modes.cluster.spares import redirecting_spares, view_without_hold
 from shardwright.modes.cluster.state import ClusterState
 from shardwright.modes.cluster.topology import Topology
 from shardwright.modes.cluster.verify.balance import balance
@@ -42,6 +43,9 @@ def verify(topology: Topology, state: ClusterState, extra_findings: Iterable[Fin
     Returns:
         The report, with the most severe findings first. It is healthy if no finding is an error.
     """
+    views = {seat: view for seat, view in state.views.items() if not seat.redirects}
+    for spare in redirecting_spares(topology, state):
+        views[spare] = view_without_hold(topology, views[spare])
     found = [
         *lost_shards(state),
         *membership(topology, state),
@@ -50,7 +54,7 @@ def verify(topology: Topology, state: ClusterState, extra_findings: Iterable[Fin
         *survival(topology, state),
         *endpoints(state),
         *functions(state),
-        *running(topology, {seat: view for seat, view in state.views.items() if not seat.redirects}),
+        *running(topology, views),
         *failing_disks(state.views),
         *unsaved_findings(state.views),
         *client_limits(topology, state.views),

@@ -9,7 +9,8 @@ from shardwright.model.report import Finding, Severity
 from shardwright.model.wording import listed
 from shardwright.modes.cluster.domain_losses import owner_count, owners_gone, votes_missing
 from shardwright.modes.cluster.foreign_members import parting_hint, who_owns_slots
-from shardwright.modes.cluster.state import ClusterState
+from shardwright.modes.cluster.spares import redirecting_spares, silent_spare
+from shardwright.modes.cluster.state import ClusterState, StrangerState
 from shardwright.modes.cluster.survivors import heir_of
 from shardwright.modes.cluster.topology import Topology
 from shardwright.modes.replication.silence_remedies import remedy
@@ -86,6 +87,9 @@ def _strangers(topology: Topology, state: ClusterState) -> Iterator[Finding]:
     strangers = [stranger for stranger in state.strangers if (stranger.address, stranger.port) not in silent]
     if topology.down:  # the report names them as missing
         strangers = [stranger for stranger in strangers if stranger.slots]
+    spares = {stranger.id: finding for stranger in strangers if (finding := _unseen_spare(state, stranger))}
+    yield from spares.values()
+    strangers = [stranger for stranger in strangers if stranger.id not in spares]
     running = [stranger for stranger in strangers if not stranger.dead]
     hint = parting_hint(running)
     if len(running) > 1:
@@ -103,14 +107,29 @@ def _strangers(topology: Topology, state: ClusterState) -> Iterator[Finding]:
         )
 
 
+def _unseen_spare(state: ClusterState, stranger: StrangerState) -> Finding | None:
+    """A warning if this node is a silent spare, or may be one that has left `cluster.yml` and still runs."""
+    if (seat := silent_spare(state, stranger)) is not None:
+        silence = state.absent[seat]
+        message = f"the spare {seat} did not answer ({silence.reason}: {silence.detail}), so it redirects no clients"
+        return Finding("node-silent", Severity.WARNING, seat.name, message, remedy(silence))
+    if stranger.dead or not stranger.may_be_spare:
+        return None
+    where = f"{stranger.address}:{stranger.port}"
+    message = f"{where} is a member without slots that is not in cluster.yml, so it gets no new passwords or upgrades"
+    hint = f"stop that server; then  shardwright deploy {ENVIRONMENT}  forgets it"
+    return Finding("unknown-member", Severity.WARNING, where, message, hint)
+
+
 def _spares(topology: Topology, state: ClusterState) -> Iterator[Finding]:
+    redirecting = redirecting_spares(topology, state)
     for node in topology.spares:
         seen = state.nodes.get(node)
-        if seen is not None and (seen.slots or not node.redirects):
+        if seen is not None and node not in redirecting and (seen.slots or not node.redirects):
             message = (
                 f"cluster.yml does not need {node.name}, which is a {seen.role.value} with {len(seen.slots):,} slots"
             )
-            hint = "run a deploy: it moves the slots away and removes the node from the cluster"
+            hint = "run a deploy: it moves the slots away and takes the node out of its shard"
             severity = Severity.ERROR if seen.slots else Severity.WARNING
             yield Finding("spare-in-cluster", severity, node.name, message, hint)
 

@@ -7,7 +7,7 @@ from typing import Protocol
 
 from shardwright.model.plan import Configure, Phase
 from shardwright.model.seat import Seat
-from shardwright.model.servers import Servers
+from shardwright.model.servers import Servers, staying_servers
 from shardwright.model.wire import Command, Silence
 from shardwright.modes.phase_frame import PhaseFrame
 from shardwright.modes.replication.held_servers import COPY_DELAY
@@ -49,7 +49,7 @@ def undo_steps(
     names = {COPY_DELAY, *(row.name for row in rows), *(row.beside[0] for row in rows if row.beside)}
     questions = (("CONFIG", "GET", *sorted(names)), ("INFO", "replication"))
     steps = []
-    for seat, answer in transport.ask(dict.fromkeys(servers.nodes, questions), timeout=TIMEOUT).items():
+    for seat, answer in transport.ask(dict.fromkeys(staying_servers(servers), questions), timeout=TIMEOUT).items():
         if isinstance(answer, Silence) or not isinstance(answer[1], bytes):
             continue
         info = parse_fields(text_of(answer[1]))

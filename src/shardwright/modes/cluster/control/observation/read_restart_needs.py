@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass, replace
 
+from shardwright.model.servers import staying_servers
 from shardwright.modes.cluster.announcements import new_announcements
 from shardwright.modes.cluster.state import ClusterState
 from shardwright.modes.cluster.topology import Topology
@@ -62,6 +63,6 @@ def outdated_by_view(topology: Topology, state: ClusterState) -> ClusterState:
 
     Only for plans that are not carried out.
     """
-    found = {node: state.nodes[node].view for node in topology.nodes if node in state.nodes}
+    found = {seat: state.nodes[seat].view for seat in staying_servers(topology) if seat in state.nodes}
     outdated = {seat: reasons_by_view(topology, view) for seat, view in found.items()}
     return replace(state, outdated={seat: why for seat, why in outdated.items() if why})

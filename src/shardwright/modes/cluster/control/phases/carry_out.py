@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass, replace
 
+from shardwright.model.backup import SaveSnapshot
 from shardwright.model.plan import (
     Configure,
     Failover,
@@ -33,7 +34,7 @@ from shardwright.modes.cluster.state import ClusterState
 from shardwright.modes.cluster.topology import Topology
 from shardwright.modes.replication.control.await_saved import await_saved
 from shardwright.modes.replication.control.restart import restart, restart_error
-from shardwright.modes.replication.control.save_files import rewrite_aofs, with_old_aofs
+from shardwright.modes.replication.control.save_files import rewrite_aofs, save_snapshots, with_old_aofs
 from shardwright.modes.replication.observed_server import ObservedServer
 from shardwright.modes.run_context import RunContext
 from shardwright.modes.settings.control.shrink_files import await_fitting_data, shrink_files
@@ -103,6 +104,7 @@ class PhaseRunner:
         self._drop_old_aofs(
             phase, [s.node for s in phase.steps if isinstance(s, SetEpoch) and _is_empty(s.node, before)]
         )
+        self._empty_files_of_spares(phase, before)
         elections = Elections(phase, before, self.context.transport, self.context.clock, self.context.progress)
         if elections.wait_until_ready():
             progress.give_up()
@@ -204,6 +206,18 @@ class PhaseRunner:
             raise error
         self._drop_old_aofs(phase, [step.node for step in phase.steps if isinstance(step, Reset)])
         return waited.state
+
+    def _empty_files_of_spares(self, phase: Phase, before: ClusterState) -> None:
+        """A repair before spares join. With old keys on its disk, a member would import their slots after a crash."""
+        spares = sorted({step.node for step in phase.steps if isinstance(step, Meet) and step.node in before.resting})
+        self._drop_old_aofs(phase, spares)
+        steps = {seat: SaveSnapshot(seat) for seat in spares if not before.resting[seat].aof_enabled}
+        if not steps:
+            return
+        repair = replace(phase, name="save to disk", steps=tuple(steps.values()), kind=PhaseKind.REPAIR)
+        self.context.record.extend([repair])
+        if failed := save_snapshots([*steps], repair, self.context):
+            raise refused_error(phase, [Refusal(steps[seat], why) for seat, why in failed.items()])
 
     def _drop_old_aofs(self, phase: Phase, nodes: list[Seat]) -> None:
         """A repair: delete old append-only files of these nodes, which are empty, before they get keys."""

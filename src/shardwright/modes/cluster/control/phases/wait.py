@@ -44,6 +44,7 @@ from shardwright.modes.cluster.parsing import parse_peer
 from shardwright.modes.cluster.plan.gossip_repair import plan_reattach
 from shardwright.modes.cluster.plan.open_slots import misses_owner
 from shardwright.modes.cluster.replication_histories import awaits_other_history, would_resync_partially
+from shardwright.modes.cluster.spares import redirecting_spares
 from shardwright.modes.cluster.state import ClusterState, NodeState
 from shardwright.modes.cluster.topology import Topology
 from shardwright.modes.replication.control.loop_watch import LoopWatch, StrandedWatch
@@ -251,7 +252,8 @@ def not_whole(topology: Topology, state: ClusterState) -> Unmet:
         elif not node.view.primary_link_up or node.view.syncing:
             unmet[seat] = Lack.UNLINKED
     later = awaiting_drain(topology, state)
-    unmet |= {e: Lack.NOT_OK for e in later if not state.nodes[e].view.cluster_ok and e not in unmet}
+    outside_shards = (*later, *redirecting_spares(topology, state))
+    unmet |= {e: Lack.NOT_OK for e in outside_shards if not state.nodes[e].view.cluster_ok and e not in unmet}
     for shard in topology.shards:
         members = [state.nodes[n] for n in shard.members if n in state.nodes]
         leader = leader_in(shard, state)
@@ -438,6 +440,17 @@ def _empty(phase: Phase, _topology: Topology, state: ClusterState) -> Unmet:
     return unmet
 
 
+def _redirecting(phase: Phase, topology: Topology, state: ClusterState) -> Unmet:
+    unmet: dict[Seat, str] = {}
+    members = redirecting_spares(topology, state)
+    for step in phase.steps:
+        if step.node not in members or not state.agreed:
+            unmet[step.node] = "has not met all nodes yet"
+        elif not state.nodes[step.node].view.cluster_ok:
+            unmet[step.node] = "does not redirect clients yet"
+    return unmet
+
+
 _CHECKS: Mapping[Until, Callable[[Phase, Topology, ClusterState], Unmet]] = {
     Until.ANNOUNCED: _announced,
     Until.PREPARED: _prepared,
@@ -455,4 +468,5 @@ _CHECKS: Mapping[Until, Callable[[Phase, Topology, ClusterState], Unmet]] = {
     Until.MOVED: _moved,
     Until.FORGOTTEN: _forgotten,
     Until.EMPTY: _empty,
+    Until.REDIRECTING: _redirecting,
 }

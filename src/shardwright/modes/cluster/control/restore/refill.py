@@ -16,7 +16,18 @@ from dataclasses import dataclass, replace
 from shardwright.errors import ApplyError, PlanError
 from shardwright.model.hazard_kind import HazardKind
 from shardwright.model.option_words import ENVIRONMENT
-from shardwright.model.plan import AddSlots, Configure, Hazard, Meet, Phase, Plan, RestoreSlots, SetEpoch, Until
+from shardwright.model.plan import (
+    AddSlots,
+    Configure,
+    Hazard,
+    Meet,
+    Phase,
+    Plan,
+    RaiseEpoch,
+    RestoreSlots,
+    SetEpoch,
+    Until,
+)
 from shardwright.model.seat import Seat
 from shardwright.model.shard_state import ShardState
 from shardwright.model.slots import SlotSet
@@ -164,12 +175,13 @@ def _recovery(state: ClusterState) -> tuple[tuple[Phase, ...], ClusterState]:
     return phases, state
 
 
-def _highest_epochs(seats: Sequence[Seat], state: ClusterState) -> tuple[SetEpoch, ...]:
-    """Epochs above those of the lost owners, for the servers that still accept one."""
+def _highest_epochs(seats: Sequence[Seat], state: ClusterState) -> tuple[SetEpoch | RaiseEpoch, ...]:
+    """Epochs above those of the lost owners. A member, such as a spare, accepts none, but can take the next one."""
     views = state.views
     highest = max(node.epoch for view in views.values() for node in (view.myself, *view.peers))
     new = (seat for seat in seats if not views[seat].peers and not views[seat].myself.epoch)
-    return tuple(SetEpoch(seat, epoch) for epoch, seat in enumerate(new, start=highest + 1))
+    members = (RaiseEpoch(seat) for seat in seats if state.nodes[seat].idle and views[seat].myself.epoch < highest)
+    return (*(SetEpoch(seat, epoch) for epoch, seat in enumerate(new, start=highest + 1)), *members)
 
 
 def _temporary(seats: Sequence[Seat]) -> tuple[Configure, ...]:

@@ -1,0 +1,228 @@
+"""Applications outlive a shrink, because the emptied servers keep redirecting them. Real client libraries judge that."""
+
+import json
+import os
+import signal
+from contextlib import ExitStack, closing
+
+import pytest
+import redis
+from tests.kit.clients import IN_EVERY_RUN
+from tests.kit.clients.application import LASTING_LIBRARIES, application
+from tests.kit.engines.releases import release_cases, release_or_skip
+from tests.kit.failures.bad_disks import damage, kill_all
+from tests.kit.projects.environments import CANARY, NEXT, client, logs_in
+from tests.kit.projects.local_cluster import claimed
+from tests.kit.repeating import repeating
+from tests.kit.waiting import wait_for
+
+pytestmark = [pytest.mark.engine, pytest.mark.timeout(900)]
+KEYS = [f"key-{number}" for number in range(24)]
+"""Each of four shards has some."""
+
+
+@pytest.fixture
+def local(tmp_path):
+    with claimed(tmp_path) as local:
+        local.ports = list(range(local.ports[0], local.ports[0] + 8))
+        yield local
+
+
+@pytest.fixture
+def binary(request):
+    return release_or_skip(*request.param)
+
+
+def write_spec(local, shards, replicas=1, more="", binary=None):
+    spec = local.spec(more).replace("shards: 3\nreplicas: 1", f"shards: {shards}\nreplicas: {replicas}")
+    if binary is not None:
+        product = "valkey" if "valkey" in binary.name else "redis"
+        spec = spec.replace("engine: bundled", f"engine: {{product: {product}, program: {binary}}}")
+    local.write(spec)
+
+
+def run(local, verb, *options):
+    result = local.shardwright(verb, ".", *options)
+    assert result.code == 0, result
+    return result
+
+
+def deploy(local, *numbers, **fields):
+    write_spec(local, *numbers, **fields)
+    result = run(local, "deploy")
+    assert result.proved, result
+    return result
+
+
+def ask(port, *command):
+    with closing(client("127.0.0.1", port)) as server:
+        return server.execute_command(*command)
+
+
+def ports_in_shards(local):
+    nodes = ask(local.ports[0], "CLUSTER NODES")
+    return {int(address.split(":")[1]) for address, node in nodes.items() if node["slots"] or "slave" in node["flags"]}
+
+
+def assert_spares_redirect(local, count):
+    """Returns their ports."""
+    spares = sorted(set(local.ports) - ports_in_shards(local))
+    assert len(spares) == count
+    for port in spares:
+        with pytest.raises(redis.exceptions.MovedError):
+            ask(port, "GET", KEYS[0])
+        assert sum(last - first + 1 for first, last, *_ in ask(port, "CLUSTER SLOTS")) == 16_384
+        assert ask(port, "ROLE")[0] == "master"
+        assert ask(port, "DBSIZE") == 0
+    return spares
+
+
+def cluster_client(local):
+    return closing(redis.RedisCluster("127.0.0.1", local.ports[0], password=CANARY, decode_responses=True))
+
+
+def write_keys(local):
+    with cluster_client(local) as cluster:
+        for key in KEYS:
+            cluster.set(key, key)
+
+
+def assert_keys(local):
+    with cluster_client(local) as cluster:
+        assert [cluster.get(key) for key in KEYS] == KEYS
+
+
+def kill(ports):
+    for port in ports:
+        os.kill(ask(port, "INFO")["process_id"], signal.SIGKILL)
+
+
+@pytest.mark.parametrize(
+    "libraries",
+    [pytest.param(IN_EVERY_RUN, id="some"), pytest.param(LASTING_LIBRARIES, id="all", marks=pytest.mark.long)],
+)
+def test_busy_idle_and_new_clients_find_the_new_owners(local, libraries):
+    deploy(local, 4)
+    write_keys(local)
+    connection = run(local, "connect", "--json", "--password").out
+    with ExitStack() as stack:
+        clients = {}
+        for library in libraries:
+            for kind in ("busy", "idle"):
+                clients[library, kind] = stack.enter_context(application(library, connection))
+                assert clients[library, kind].failures(KEYS) == []
+
+        def work():
+            for library in libraries:
+                clients[library, "busy"].failures(KEYS)
+
+        with repeating(work, pause=0.2, limit=300):
+            deploy(local, 3)
+
+        # A new client may try any of the old addresses first.
+        in_shards, old = ports_in_shards(local), json.loads(connection)
+        old["servers"].sort(key=lambda server: server["port"] in in_shards)
+        for library in libraries:
+            clients[library, "new"] = stack.enter_context(application(library, json.dumps(old)))
+        failures = {name: errors[0] for name, one in clients.items() if (errors := one.failures(KEYS))}
+    assert not failures, "\n".join(map(str, failures.items()))
+    spares = assert_spares_redirect(local, 2)
+    assert_keys(local)
+
+    assert "nothing was changed" in run(local, "deploy").out
+    report = json.loads(run(local, "status", "--json").out)
+    assert sorted(row["node"] for row in report["spares"]) == [f"here:{port}" for port in spares]
+    assert {row["role"] for row in report["spares"]} == {"spare"}
+
+
+@release_cases(
+    "persistence",
+    long=[
+        ("valkey-9.1", "{aof: true}"),
+        ("valkey-8.1", "{aof: false}"),
+        ("redis-7.0", "{aof: false}"),
+        ("redis-8.0", "{aof: true}"),
+        ("redis-8.8", "{aof: true}"),
+    ],
+)
+def test_spares_crash_without_their_old_keys_and_join_shards_again(local, binary, persistence):
+    fields = {"more": f"persistence: {persistence}", "binary": binary}
+    deploy(local, 4, **fields)
+    write_keys(local)
+    for port in local.ports:
+        wait_for(lambda port=port: ask(port, "DBSIZE"))
+        ask(port, "SAVE")
+    deploy(local, 3, 0, **fields)
+    kill(assert_spares_redirect(local, 5))
+    run(local, "start")
+    assert_spares_redirect(local, 5)
+    assert "nothing was changed" in run(local, "deploy").out
+
+    deploy(local, 3, **fields)
+    assert_spares_redirect(local, 2)
+    deploy(local, 4, **fields)
+    assert_spares_redirect(local, 0)
+    assert_keys(local)
+
+
+@pytest.mark.long
+def test_spares_follow_the_cluster_through_its_verbs(local):
+    old, new = release_or_skip("redis", "7.0"), release_or_skip("redis", "8.0")
+    deploy(local, 4, binary=old)
+    write_keys(local)
+    deploy(local, 3, binary=old)
+
+    deploy(local, 3, more="settings: {hz: 20, min-replicas-to-write: 1}", binary=old)
+    assert {ask(port, "CONFIG GET", "hz")["hz"] for port in assert_spares_redirect(local, 2)} == {"20"}
+    deploy(local, 3, more="settings: {min-replicas-to-write: 0}", binary=new)
+    assert {ask(port, "INFO")["redis_version"][:3] for port in assert_spares_redirect(local, 2)} == {"8.0"}
+
+    pids = local.pids()
+    run(local, "restart")
+    assert not set(pids) & set(local.pids())
+    run(local, "stop", "--allow", "stops-servers")
+    for verb in ("start", "verify", "drift", "status"):
+        run(local, verb)
+    run(local, "backup", "--to", "backups")
+    spares = assert_spares_redirect(local, 2)
+    assert_keys(local)
+
+    spec = (local.directory / "cluster.yml").read_text()
+    login = "password: {env: SHARDWRIGHT_PASSWORD}"
+    local.write(spec.replace(login, "password: {env: NEXT_PASSWORD}, previous: {env: SHARDWRIGHT_PASSWORD}"))
+    assert run(local, "deploy").proved
+    assert all(logs_in("127.0.0.1", port, NEXT) for port in spares)
+
+
+@pytest.mark.long
+def test_the_ports_of_spares_leave_the_spec(local):
+    more = "settings: {cluster-node-timeout: 5000}"
+    deploy(local, 4, more=more)
+    write_keys(local)
+    deploy(local, 3, more=more)
+    spares = assert_spares_redirect(local, 2)
+
+    local.ports = [port for port in local.ports if port not in spares]
+    assert "stop that server" in deploy(local, 3, more=more).out
+    run(local, "verify")
+
+    kill(spares)
+    wait_for(lambda: sum("fail" in node["flags"] for node in ask(local.ports[0], "CLUSTER NODES").values()) == 2)
+    deploy(local, 3, more=more)
+    assert {len(ask(port, "CLUSTER NODES")) for port in local.ports} == {6}
+    assert_keys(local)
+
+
+@pytest.mark.long
+def test_a_cluster_with_spares_is_rebuilt_over_damaged_files(local):
+    more = "persistence: {aof: false}"
+    deploy(local, 4, more=more)
+    write_keys(local)
+    deploy(local, 3, more=more)
+    run(local, "backup", "--to", "backups")
+    members = ports_in_shards(local)
+    kill_all(local)
+    for port in members:
+        damage(local, port)
+    assert run(local, "restore", "--from", "backups", "--into", "new", "--allow", "loses-shard").proved
+    assert_keys(local)

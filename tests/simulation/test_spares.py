@@ -1,0 +1,171 @@
+"""Emptied servers stay members and redirect clients. They hold up no run, and never stand in for a member."""
+
+from dataclasses import replace
+
+import pytest
+from tests.kit.fake_cluster.bus import BAN
+from tests.kit.fake_cluster.transport import Killed
+from tests.kit.simulation.simulations import deploy, judge, servers_for
+from tests.kit.simulation.strategies import topology
+from tests.simulation.host_fates import KEYS
+from tests.simulation.written_keys import lost, write
+
+from shardwright.errors import ShardwrightError
+from shardwright.model.report import Severity
+from shardwright.modes.cluster.control.converge import converge
+from shardwright.modes.cluster.control.run import form_and_verify
+from shardwright.modes.run_context import RunContext
+
+PRODUCTS = pytest.mark.parametrize("product", ["valkey", "redis"])
+SETTINGS = {"appendonly": "yes", "cluster-allow-replica-migration": "no"}
+
+
+def formed(wanted):
+    cluster = servers_for(wanted, settings=SETTINGS)
+    deploy(wanted, cluster)
+    write(cluster, KEYS)
+    cluster.clock.sleep(2)
+    return cluster
+
+
+def shrunk(replicas=1):
+    """A cluster that went from four shards to three, and its topology."""
+    large = topology(4, replicas)
+    cluster, small = formed(large), replace(topology(3, replicas), spares=large.shards[3].members)
+    deploy(small, cluster)
+    return cluster, small
+
+
+def without_replicas(wanted):
+    shards = tuple(replace(shard, members=shard.members[:1]) for shard in wanted.shards)
+    return replace(wanted, shards=shards, spares=tuple(shard.members[1] for shard in wanted.shards))
+
+
+def proved(wanted, cluster, *allowed):
+    context = RunContext(cluster.transport(), cluster.clock, cluster.prober(), allowed=allowed)
+    result = form_and_verify(wanted, context, canary=False)
+    assert [finding for finding in result.report.findings if finding.severity is Severity.ERROR] == []
+    return result
+
+
+def codes(result):
+    return {finding.code for finding in result.report.findings}
+
+
+def assert_all_redirect(wanted, cluster):
+    assert [seat for seat in wanted.spares if not cluster[seat].ok] == []
+    assert judge(wanted, cluster) == []
+    assert lost(cluster, KEYS) == []
+
+
+def of_inventory(wanted, cluster):
+    """The topology after an inventory has lost the hosts of the spares."""
+    endpoints = map(cluster.endpoint, wanted.nodes)
+    return replace(wanted, spares=(), inventory_addresses=frozenset((at.host, at.port) for at in endpoints))
+
+
+def test_an_emptied_primary_never_refuses_clients():
+    large = topology(4, 1)
+    cluster, small = formed(large), replace(topology(3, 1), spares=large.shards[3].members)
+    primary, states = cluster[small.spares[0]], set()
+    cluster.clock.every(0.02, lambda: states.add(primary.ok))
+    proved(small, cluster)
+    assert states == {True}
+    assert_all_redirect(small, cluster)
+
+
+@PRODUCTS
+@pytest.mark.parametrize("effect", range(1, 10))
+def test_the_next_run_brings_back_the_replicas_that_a_killed_one_has_reset(product, effect):
+    large = topology(3, 1, product)
+    cluster, small = formed(large), without_replicas(large)
+    transport = cluster.transport()
+    transport.fail_after(effect)
+    with pytest.raises(Killed):
+        converge(small, RunContext(transport, cluster.clock, cluster.prober()))
+    proved(small, cluster)
+    assert_all_redirect(small, cluster)
+
+
+def test_a_spare_that_never_was_in_a_shard_stays_outside():
+    large = topology(4, 1)
+    cluster, small = servers_for(large), replace(topology(3, 1), spares=large.shards[3].members)
+    proved(small, cluster)
+    assert [seat for seat in small.spares if cluster[seat].peers] == []
+
+
+@pytest.mark.parametrize("away", [0, 60])
+def test_a_stopped_spare_is_a_warning_and_comes_back_by_itself(away):
+    cluster, small = shrunk()
+    cluster.kill(cluster[small.spares[0]])
+    cluster.clock.sleep(away)
+    result = proved(small, cluster)
+    assert "node-silent" in codes(result)
+    assert not result.changed
+    cluster.start(cluster[small.spares[0]])
+    cluster.clock.sleep(20)
+    assert_all_redirect(small, cluster)
+
+
+def test_a_spare_does_not_replace_a_primary_that_is_down():
+    cluster, small = shrunk(replicas=0)
+    cluster.kill(cluster[small.nodes[0]])
+    cluster.clock.sleep(60)
+    with pytest.raises(ShardwrightError) as raised:
+        deploy(small, cluster, ("loses-shard",))
+    assert raised.value.code == "nodes-silent"
+
+
+@pytest.mark.parametrize("inventory", [False, True])
+def test_the_hosts_of_spares_can_be_dropped_and_added_again(inventory):
+    cluster, small = shrunk()
+    dropped = of_inventory(small, cluster) if inventory else replace(small, spares=())
+    assert "unknown-member" in codes(proved(dropped, cluster))
+
+    for seat in small.spares:
+        cluster.kill(cluster[seat])
+    cluster.clock.sleep(60)
+    proved(dropped, cluster)
+    assert judge(dropped, cluster) == []
+
+    for seat in small.spares:
+        cluster.start(cluster[seat])
+    cluster.clock.sleep(BAN)
+    proved(small, cluster)
+    assert judge(small, cluster) == []
+
+
+def test_a_primary_that_has_failed_over_and_left_the_inventory_is_no_spare():
+    cluster, small = shrunk(replicas=1)
+    (first, *others), (spare, _) = small.shards, small.spares
+    cluster.kill(cluster[first.primary])
+    cluster.clock.sleep(60)
+    replaced = replace(small, shards=(replace(first, members=(first.members[1], spare)), *others))
+    with pytest.raises(ShardwrightError, match="forgets-host"):
+        deploy(of_inventory(replaced, cluster), cluster)
+
+
+def test_spares_on_leaving_hosts_are_forgotten():
+    cluster, small = shrunk()
+    leaving = replace(small, spares=(replace(small.spares[0], leaving=True), small.spares[1]))
+    proved(leaving, cluster)
+    assert not cluster[small.spares[0]].peers
+    assert cluster[small.spares[1]].ok
+    assert judge(leaving, cluster) == []
+
+
+def test_spares_forget_a_member_that_was_reinstalled():
+    cluster, small = shrunk()
+    cluster.wipe(cluster[small.nodes[1]])
+    proved(small, cluster)
+    assert_all_redirect(small, cluster)
+
+
+@pytest.mark.parametrize("replicas", [0, 1])
+def test_spares_that_outlive_all_members_do_not_hold_up_a_new_cluster(replicas):
+    cluster, small = shrunk(replicas)
+    for seat in small.nodes:
+        cluster.wipe(cluster[seat])
+    cluster.clock.sleep(60)
+    proved(small, cluster)
+    assert judge(small, cluster) == []
