@@ -236,12 +236,12 @@ class Project:
             self.run(service, "stop", "all")
 
     @contextmanager
-    def edited(self):
-        """A cluster.yml that differs from the running cluster: one setting more, and no replicas."""
+    def edited(self, replicas=0):
+        """A cluster.yml that differs from the running cluster: one setting more, and by default no replicas."""
         before = self.spec.read_text()
         spec = yaml.safe_load(before)
         spec["settings"] = spec.get("settings", {}) | {"maxmemory-samples": 9}
-        self.spec.write_text(yaml.safe_dump(spec | {"replicas": 0}))
+        self.spec.write_text(yaml.safe_dump(spec | {"replicas": replicas}))
         try:
             yield
         finally:
@@ -287,7 +287,8 @@ class Project:
                 "plan": [self.name, "--out", "plan.json"],
             }.get(command, [self.name])
             if command in ("plan", "drift"):
-                with self.edited():
+                # Drift has rows for replicas only if the spec asks for some.
+                with self.edited(replicas=1 if command == "drift" else 0):
                     done = self.shardwright(*command.split(), *words, "--json", exits=(0, 1, 4))
             else:
                 done = self.shardwright(*command.split(), *words, "--json")
