@@ -14,7 +14,7 @@ from shardwright.model.servers import settings_on
 from shardwright.modes.cluster.observation import NodeView
 from shardwright.modes.cluster.state import ClusterState, StrangerState
 from shardwright.modes.cluster.topology import Topology
-from shardwright.modes.replication.held_servers import HOLD_SETTINGS, has_hold
+from shardwright.modes.replication.held_servers import as_if_released
 
 
 def redirecting_spares(topology: Topology, state: ClusterState) -> list[Seat]:
@@ -35,11 +35,7 @@ def is_listed(seat: Seat, state: ClusterState) -> bool:
 
 def view_without_hold(topology: Topology, spare: NodeView) -> NodeView:
     """The view of a spare, as if it were released. The guard holds it at each start, and it feeds no replica anyway."""
-    if not has_hold(spare.settings):
-        return spare
-    wanted = settings_on(topology, spare.seat.host)
-    released = {name: value for name, value in wanted.items() if name in HOLD_SETTINGS}
-    return replace(spare, settings={**spare.settings, **released})
+    return replace(spare, settings=as_if_released(spare.settings, settings_on(topology, spare.seat.host)))
 
 
 def silent_spare(state: ClusterState, stranger: StrangerState) -> Seat | None:

@@ -67,7 +67,7 @@ def without_hold(settings: Mapping[str, str]) -> dict[str, str]:
 
 
 def as_if_released(settings: Mapping[str, str], wanted: Mapping[str, str]) -> dict[str, str]:
-    """The settings of a stranded replica for a planner, which must neither wait for its copy nor end its hold."""
+    """The settings of a stranded replica or a spare. A plan must neither wait for its copy nor end its hold."""
     if not has_hold(settings):
         return dict(settings)
     return without_hold(settings) | {name: value for name, value in wanted.items() if name in HOLD_SETTINGS}
