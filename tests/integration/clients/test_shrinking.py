@@ -3,6 +3,7 @@
 import json
 import os
 import signal
+import ssl
 from contextlib import ExitStack, closing
 
 import pytest
@@ -226,3 +227,21 @@ def test_a_cluster_with_spares_is_rebuilt_over_damaged_files(local):
         damage(local, port)
     assert run(local, "restore", "--from", "backups", "--into", "new", "--allow", "loses-shard").proved
     assert_keys(local)
+
+
+@pytest.mark.long
+def test_spares_get_a_renewed_certificate(local):
+    def certificates():
+        return {ssl.get_server_certificate(("127.0.0.1", port), timeout=10) for port in local.ports}
+
+    deploy(local, 4, more="tls: true")
+    deploy(local, 3, more="tls: true")
+    old = certificates()
+    (local.directory / "tls/here.pem").unlink()
+    deploy(local, 3, more="tls: true")
+    assert not certificates() & old
+    for port in local.ports:
+        with redis.Redis(
+            "127.0.0.1", port, password=CANARY, ssl=True, ssl_ca_certs=local.directory / "tls/ca.crt"
+        ) as one:
+            assert one.cluster("INFO")["cluster_state"] == "ok"
