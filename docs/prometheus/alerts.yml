@@ -47,10 +47,14 @@ groups:
           action: shardwright verify
 
       # A pod that is Pending or deleted is no target, so it is not even down. But the others still know it.
+      # They also know the spares that redirect clients. Those have no shard, and know other nodes, or did until they went down.
       - alert: RedisMemberMissing
         expr: >-
           max by (namespace, cluster) (redis_cluster_known_nodes{shard!=""} or redis_sentinel_master_slaves + 1)
-          - count by (namespace, cluster) (up{job="redis", shard!=""}) > 0
+          - count by (namespace, cluster) (
+            up{job="redis", shard!=""}
+            or up{job="redis"} and on (namespace, instance) last_over_time(redis_cluster_known_nodes{shard=""}[1d]) > 1
+          ) > 0
         for: 5m
         labels: {severity: warning}
         annotations:

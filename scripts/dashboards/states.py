@@ -60,8 +60,11 @@ _FULL = f"{MEMORY_SHARE} > 0.9 and on (host, instance) {_NO_EVICTION}"
 _IN_SYNC = _per_shard(f"{members('redis_connected_slave_lag_seconds', ONLINE)} < 10")
 _NODES = members("redis_cluster_known_nodes")
 
+# Spares that redirect clients are members without a shard. For one that is down, only the past shows that.
+_NODES_OF_SPARES = every("redis_cluster_known_nodes", 'shard=""')
+_SPARES = f"count({every('up')} and on (host, instance) last_over_time({_NODES_OF_SPARES}[1d]) > 1) or vector(0)"
 # A pod that is Pending or deleted is no target, so it is not even down. But the others still know it.
-_KNOWN = f"max({_NODES} or {every('redis_sentinel_master_slaves')} + 1)"
+_KNOWN = f"(max({_NODES} or {every('redis_sentinel_master_slaves')} + 1) - ({_SPARES}))"
 _SHARDS = f"max({members('redis_cluster_size')})"
 _MISSING = f"{_KNOWN} - count({members('up')}) > 0"
 _SHORT = f"{_TARGETS} < scalar({_KNOWN} / ({_SHARDS} or vector(1))) and on () ({_MISSING})"

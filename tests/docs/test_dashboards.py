@@ -79,6 +79,9 @@ def test_the_json_fits_the_schema_of_grafana(tmp_path: Path) -> None:
 SHOWN = {
     # fault: the deployment, its health, and the state of its shard that is not healthy
     "nothing": ("cache", "Healthy", None),
+    "spare-redirects": ("cache", "Healthy", None),
+    "spare-down": ("cache", "Sentinel or spare down", None),
+    "no-target-beside-a-spare": ("cache", "Server down", "Server down"),
     "slots-missing": ("cache", "Slots not served", None),
     "two-primaries": ("cache", "Two primaries", "Two primaries"),
     "server-down": ("cache", "Server down", "Server down"),

@@ -19,6 +19,7 @@ from pathlib import Path
 
 import pytest
 import redis
+import yaml
 from tests.kit.monitoring.metrics import EXPORTER
 from tests.kit.monitoring.prometheus import Prometheus, Screen, prometheus
 from tests.kit.ports import block
@@ -98,7 +99,7 @@ class Watched:
         targets = json.loads((local.directory / f"monitoring/targets/{local.name}.json").read_text())
         assert json.loads(local.shardwright("targets", ".").out) == targets
         labels = {target["targets"][0]: target["labels"] for target in targets}
-        self.shards = {port: labels[instance(port)]["shard"] for port in ports}
+        self.shards = {port: labels[instance(port)].get("shard") for port in ports}
         until(lambda: len(source.ask("query", {"query": "redis_up == 1"})["result"]), len(targets))
         self.overview = Screen(source, "overview")
 
@@ -280,6 +281,32 @@ def owns(server: redis.Redis, key: str) -> bool:
     except redis.exceptions.MovedError:
         return False
     return True
+
+
+@pytest.mark.long
+def test_spares_that_redirect_clients_are_not_missing(local: Local) -> None:
+    local.write(SPEC.format(name=local.name, ports=local.ports, offset=OFFSET) + "shards: 3\nreplicas: 1")
+    assert local.shardwright("deploy", ".").proved
+    with watched(local, "shards: 3\nreplicas: 0", local.ports) as seen:
+        spares = [port for port, shard in seen.shards.items() if shard is None]
+        assert [seen.servers[port].cluster("INFO")["cluster_known_nodes"] for port in spares] == ["6"] * 3
+        (group,) = yaml.safe_load((local.directory / "monitoring/alerts.yml").read_text())["groups"]
+        (rule,) = (rule for rule in group["rules"] if rule["alert"] == "RedisMemberMissing")
+
+        def missing() -> list[str]:
+            return [series["value"][1] for series in seen.source.ask("query", {"query": rule["expr"]})["result"]]
+
+        until(seen.first_screen, ("Healthy", 0, {}))
+        assert missing() == []
+
+        seen.kill(spares[0])
+        until(seen.first_screen, ("Sentinel or spare down", 1, {}))
+        assert missing() == []
+
+        file = local.directory / f"monitoring/targets/{local.name}.json"
+        targets = json.loads(file.read_text())
+        file.write_text(json.dumps([one for one in targets if one["targets"] != [instance(spares[1])]]))
+        until(missing, ["1"])
 
 
 @pytest.mark.long

@@ -15,6 +15,7 @@ from shardwright.platforms.kubernetes.control.records.reconciler_status import R
 
 SHARDS = {"cache": ("shard-1", "shard-2", "shard-3"), "other": ("shard-1", "shard-2", "shard-3"), "ha": ("main",)}
 """Two clusters and a deployment with Sentinels in one Prometheus. Each shard has a primary and a replica."""
+SPARE = "cache-spare", "cache"
 Series = dict[str, float | str | None]
 """None: Prometheus has it for the first three minutes only. ``0+5``: it grows by 5 each minute."""
 
@@ -72,10 +73,9 @@ def healthy() -> Series:
     for cluster, shards in SHARDS.items():
         for shard in shards:
             found |= server(cluster, shard, 0) | server(cluster, shard, 1)
-    spare = "cache-spare", "cache"
-    found |= {sample("up", *spare): 1, sample("redis_up", *spare): 1}
-    found |= {sample("redis_cluster_slots_ok", *spare): 0, sample("redis_cluster_known_nodes", *spare): 1}
-    found[sample("redis_instance_info", *spare, role="master", maxmemory_policy="noeviction")] = 1
+    found |= {sample("up", *SPARE): 1, sample("redis_up", *SPARE): 1}
+    found |= {sample("redis_cluster_slots_ok", *SPARE): 0, sample("redis_cluster_known_nodes", *SPARE): 1}
+    found[sample("redis_instance_info", *SPARE, role="master", maxmemory_policy="noeviction")] = 1
     for job in ("backup", "backup_drill"):
         found[sample(f"shardwright_{job}_last_success_timestamp_seconds", "control", "cache")] = 500
         found[sample(f"shardwright_{job}_max_age_seconds", "control", "cache")] = 300
@@ -108,8 +108,17 @@ def promoted(series: Series) -> Series:
     return {name.replace("slave", "master") if REPLICA in name else name: value for name, value in found.items()}
 
 
+SHRUNK = changed(7, "known_nodes", 'cluster="cache"')
+"""The spare was in a shard, so it is still a member."""
+
 FAULTS: dict[str, tuple[Series, set[str]]] = {
     "nothing": (healthy(), set()),
+    "spare-redirects": (SHRUNK, set()),
+    "spare-down": (
+        SHRUNK | {sample("redis_up", *SPARE): 0, sample("redis_cluster_known_nodes", *SPARE): "7x2 stale _"},
+        {"RedisDown"},
+    ),
+    "no-target-beside-a-spare": (without(SHRUNK, REPLICA), {"RedisMemberMissing"}),
     "slots-missing": (changed(10_922, "redis_cluster_slots_ok", PRIMARY), {"RedisSlotsNotServed"}),
     "two-primaries": (promoted(healthy()), {"RedisTwoPrimaries"}),
     "server-down": (changed(0, "redis_up", REPLICA), {"RedisDown"}),
