@@ -222,14 +222,16 @@ def await_contact(phase: str, copying: float, topology: Topology, context: RunCo
         receivers.update(seat for seat, view in state.servers.items() if view.syncing)
         return loading(state) or unlinked(state, state.stranded), copying
 
+    def out_of_contact(state: State) -> tuple[str, float]:
+        return incomplete(topology, state, state.stranded), CONTACT_LIMIT
+
     receivers: set[Seat] = set()
     state, _ = _wait(phase, uncopied, topology, context, lambda _: topology.nodes)
     if state.stranded:
         _wait(phase, lambda state: (unlinked(state), RELINK_LIMIT), topology, context)
     _wait(phase, lambda state: (still_held(state.staying), RELEASE_LIMIT), topology, context)
-    return _wait(phase, lambda state: (incomplete(topology, state, state.stranded), CONTACT_LIMIT), topology, context)[
-        0
-    ]
+    state, _ = _wait(phase, out_of_contact, topology, context)
+    return state
 
 
 def await_whole(phase: str, limit: float, topology: Topology, context: RunContext) -> str:
