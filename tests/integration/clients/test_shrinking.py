@@ -215,6 +215,22 @@ def test_the_ports_of_spares_leave_the_spec(local):
 
 
 @pytest.mark.long
+def test_a_cluster_with_spares_is_adopted(local):
+    deploy(local, 4)
+    write_keys(local)
+    deploy(local, 3)
+    spares = assert_spares_redirect(local, 2)
+
+    # An old address of the application may be all that the operator has.
+    adoption = local.shardwright("adopt", f"127.0.0.1:{spares[0]}", "--password-env", "SHARDWRIGHT_PASSWORD")
+    assert adoption.code == 0, adoption
+    assert adoption.out.count("[unknown-member]") == 2
+    assert local.shardwright("apply", "adopted").proved
+    assert assert_spares_redirect(local, 2) == spares
+    assert_keys(local)
+
+
+@pytest.mark.long
 def test_a_cluster_with_spares_is_rebuilt_over_damaged_files(local):
     more = "persistence: {aof: false}"
     deploy(local, 4, more=more)

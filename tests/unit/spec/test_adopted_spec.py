@@ -109,6 +109,16 @@ def test_after_a_failover_nothing_is_to_be_done() -> None:
     assert planned(written(adopted_spec("c", seen).spec), members).empty
 
 
+def test_a_spare_that_redirects_clients_is_left_out_with_a_warning() -> None:
+    members = [*SIX, Member("10.0.0.7", settings={"maxmemory": "1048576"})]
+    adoption = adopted_spec("c", discovered(members))
+    spec = written(adoption.spec)
+    assert [host.address for host in spec.hosts] == [member.host for member in SIX]
+    assert [finding.subject for finding in adoption.findings if finding.code == "unknown-member"] == ["10.0.0.7:6379"]
+    assert "adopt-setting-differs" not in {finding.code for finding in adoption.findings}
+    assert planned(spec, members).empty
+
+
 def test_hosts_are_grouped_by_address_and_shards_on_one_host_are_said() -> None:
     members = [replace(m, host=f"10.0.0.{n % 3 + 1}", port=6379 + n // 3) for n, m in enumerate(SIX)]
     seen = discovered(members)
@@ -196,7 +206,10 @@ UNSAYABLE = {
         [*SIX[:5], replace(SIX[5], follows=1)],
         ["10.0.0.2:6379 has 2", "10.0.0.3:6379 has 0 (none)", "CLUSTER REPLICATE"],
     ),
-    "adopt-idle-node": ([*SIX, Member("10.0.0.7")], ["10.0.0.7:6379", "del-node"]),
+    "adopt-idle-node": (
+        [*SIX, Member("10.0.0.7"), Member("10.0.0.8", follows=6)],
+        ["10.0.0.7:6379, 10.0.0.8:6379", "del-node"],
+    ),
     "adopt-member-silent": ([*SIX[:5], replace(SIX[5], silent=True)], ["10.0.0.6:6379 (refused", "CLUSTER FORGET"]),
     "adopt-not-whole": ([replace(SIX[0], slots="1-5460"), *SIX[1:]], ["1 slots have no owner (0)"]),
     "adopt-too-few-shards": (

@@ -22,7 +22,7 @@ from shardwright.model.option_words import ENVIRONMENT
 from shardwright.model.report import Finding, Severity
 from shardwright.model.seat import Seat
 from shardwright.model.secret import Secret
-from shardwright.modes.cluster.adopt_refusals import members_of, refusals
+from shardwright.modes.cluster.adopt_refusals import members_of, refusals, spares_of
 from shardwright.modes.cluster.keep_observed_shards import keep_observed_shards
 from shardwright.modes.cluster.merge_views import merge_views
 from shardwright.modes.cluster.observation import Observation
@@ -68,6 +68,10 @@ def adopted_spec(
     found = [*refusals(state, encrypted=encrypted)]
     if found:
         raise merged(found, subject="preconditions of an adoption")
+    # A takeover would not reach a spare, so the spec leaves them out.
+    spares = spares_of(state)
+    seen = Observation({seat: view for seat, view in seen.views.items() if seat not in spares}, {})
+    state = merge_views(seen)
     teams = members_of(state)
     settings = adopted_settings(state.views, OWN_DEFAULTS)
     spec = _spec(name, state, teams, settings, password)
@@ -75,6 +79,7 @@ def adopted_spec(
         *settings.findings,
         *_slots(spec, with_seats(spec, seen)),
         *_placement(spec, teams),
+        *map(_spare_finding, spares),
         *access_findings(spec, unlike),
     ]
     return AdoptedSpec(spec, gravest_first(notes), settings.losses)
@@ -189,6 +194,16 @@ def _placement(spec: ClusterSpec, teams: list[list[NodeState]]) -> Iterator[Find
             "if that host fails, all copies are lost: write  spread: host  and see what that moves: "
             f"shardwright plan {ENVIRONMENT} --servers-only",
         )
+
+
+def _spare_finding(spare: Seat) -> Finding:
+    return Finding(
+        "unknown-member",
+        Severity.WARNING,
+        spare.name,
+        f"{spare} is a member without slots, so cluster.yml leaves it out; it gets no new passwords or upgrades",
+        "stop that server once your clients no longer use its address; the next deploy forgets it",
+    )
 
 
 def open_finding(spec: ClusterSpec) -> Finding:

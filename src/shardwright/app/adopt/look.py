@@ -18,6 +18,7 @@ from shardwright.model.endpoint import Endpoint
 from shardwright.model.login import Login
 from shardwright.model.seat import Seat
 from shardwright.model.wire import Command, Silence
+from shardwright.modes.cluster.adopt_refusals import spares_of
 from shardwright.modes.cluster.control.observation.discover import discover
 from shardwright.modes.replication.observed_server import ObservedServer
 from shardwright.modes.sentinel.control.discover import discover as discover_sentinels
@@ -74,11 +75,13 @@ def look_at_cluster(
     sent = Login(password, "") if password and is_default else login  # without a name, an open server rejects it
     with closing(RespTransport(places, sent, connect=connect)) as transport:
         found = discover(transport, RealClock(), first, places.seat_at, password)
-        details = read_details(transport, found.observation.views)
+        spares = spares_of(found.state)
+        views = {seat: view for seat, view in found.observation.views.items() if seat not in spares}
+        details = read_details(transport, views)
     shares_password = is_default and all(one.config.get("masteruser") in ("", DEFAULT) for one in details.values())
-    unlike = found.unlike if shares_password else ()
+    unlike = found.unlike.difference(spares) if shares_password else ()
     adoption = adopted_spec(name, found.observation, password=password, unlike=unlike, encrypted=encrypted)
-    return Found(adoption, found.observation.views, details)
+    return Found(adoption, views, details)
 
 
 class _EitherLogin:

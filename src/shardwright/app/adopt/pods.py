@@ -34,7 +34,13 @@ from shardwright.platforms.kubernetes.pods import server_container
 from shardwright.spec.writing.adopted_text import adopted_pods_text
 from shardwright.spec.writing.scaffold import refuse_existing
 
-_ABOUT_HOSTS = ("adopt-nothing-persisted", "adopt-hosts-not-managed", "adopt-members-together", "adopt-slots-uneven")
+_ABOUT_HOSTS = (
+    "adopt-nothing-persisted",
+    "adopt-hosts-not-managed",
+    "adopt-members-together",
+    "adopt-slots-uneven",
+    "unknown-member",
+)
 """Findings that do not apply to a cluster whose data moves to new pods."""
 
 

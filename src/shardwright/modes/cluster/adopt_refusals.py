@@ -13,6 +13,7 @@ from collections.abc import Iterator
 from shardwright.engines import ENGINES, Version, VersionRange, engine_of
 from shardwright.errors import PlanError, SpecError
 from shardwright.model.option_words import ENVIRONMENT
+from shardwright.model.seat import Seat
 from shardwright.modes.cluster.observation import Role
 from shardwright.modes.cluster.state import ClusterState, NodeState
 from shardwright.modes.settings.adopt_settings import port_refusals
@@ -43,6 +44,11 @@ def members_of(state: ClusterState) -> list[list[NodeState]]:
     owners = [node for node in state.nodes.values() if node.role is Role.PRIMARY and node.slots]
     owners.sort(key=lambda node: node.slots.ranges()[0])
     return [[owner, *(n for n in state.nodes.values() if n.primary_id == owner.id)] for owner in owners]
+
+
+def spares_of(state: ClusterState) -> list[Seat]:
+    """The nodes that only redirect clients, as those do that a shrink has emptied."""
+    return [seat for seat, node in state.nodes.items() if node.idle and not state.replicas_of(node)]
 
 
 def _any(state: ClusterState) -> str:
@@ -118,12 +124,13 @@ def _members(state: ClusterState) -> Iterator[PlanError]:
             hint=f"add primaries: redis-cli --cluster add-node HOST:PORT {_any(state)}; give them slots: "
             f"redis-cli --cluster rebalance {_any(state)} --cluster-use-empty-masters{_AGAIN}",
         )
-    placed = {node.seat for team in teams for node in team}
+    placed = {node.seat for team in teams for node in team}.union(spares_of(state))
     idle = [str(seat) for seat in state.nodes if seat not in placed]
     if idle:
         yield PlanError(
             "adopt-idle-node",
-            f"{', '.join(idle)} neither own slots nor replicate a node that does; cluster.yml does not support that",
+            f"{', '.join(idle)} neither own slots nor replicate a node that does, and are not empty "
+            "primaries without replicas; cluster.yml does not support that",
             hint="make each a replica (CLUSTER REPLICATE ID-OF-A-PRIMARY), or remove it (redis-cli --cluster del-node)"
             + _AGAIN,
         )
