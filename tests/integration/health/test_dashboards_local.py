@@ -93,13 +93,14 @@ def textfile_collector(text: str, targets: Path) -> Iterator[None]:
 class Watched:
     """A deployment, and its dashboards."""
 
-    def __init__(self, local: Local, ports: list[int], source: Prometheus, backups: str) -> None:
+    def __init__(self, local: Local, ports: list[int], source: Prometheus, backups: str, spares: int) -> None:
         self.local, self.source, self.backups = local, source, backups
         self.servers = {port: client(port) for port in ports}
         targets = json.loads((local.directory / f"monitoring/targets/{local.name}.json").read_text())
         assert json.loads(local.shardwright("targets", ".").out) == targets
         labels = {target["targets"][0]: target["labels"] for target in targets}
         self.shards = {port: labels[instance(port)].get("shard") for port in ports}
+        assert [*self.shards.values()].count(None) == spares
         until(lambda: len(source.ask("query", {"query": "redis_up == 1"})["result"]), len(targets))
         self.overview = Screen(source, "overview")
 
@@ -138,7 +139,7 @@ def instance(port: int) -> str:
 
 
 @contextmanager
-def watched(local: Local, mode: str, ports: list[int]) -> Iterator[Watched]:
+def watched(local: Local, mode: str, ports: list[int], spares: int = 0) -> Iterator[Watched]:
     local.write(SPEC.format(name=local.name, ports=ports, offset=OFFSET) + mode)
     for words in (("deploy", "."), ("backup", "."), ("monitoring", ".", "--out", "monitoring")):
         done = local.shardwright(*words)
@@ -150,7 +151,7 @@ def watched(local: Local, mode: str, ports: list[int]) -> Iterator[Watched]:
         textfile_collector(metrics.out, home / "node-1.json"),
         prometheus(home, local.directory / "monitoring") as source,
     ):
-        yield Watched(local, ports, source, metrics.out)
+        yield Watched(local, ports, source, metrics.out, spares)
 
 
 def agrees_under_load(seen: Watched, port: int, key: str) -> None:
@@ -287,7 +288,7 @@ def owns(server: redis.Redis, key: str) -> bool:
 def test_spares_that_redirect_clients_are_not_missing(local: Local) -> None:
     local.write(SPEC.format(name=local.name, ports=local.ports, offset=OFFSET) + "shards: 3\nreplicas: 1")
     assert local.shardwright("deploy", ".").proved
-    with watched(local, "shards: 3\nreplicas: 0", local.ports) as seen:
+    with watched(local, "shards: 3\nreplicas: 0", local.ports, spares=3) as seen:
         spares = [port for port, shard in seen.shards.items() if shard is None]
         assert [seen.servers[port].cluster("INFO")["cluster_known_nodes"] for port in spares] == ["6"] * 3
         (group,) = yaml.safe_load((local.directory / "monitoring/alerts.yml").read_text())["groups"]
