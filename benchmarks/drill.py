@@ -22,16 +22,16 @@ from tests.kit.loopback.servers import LocalAddresses, Servers
 from shardwright.adapters.background_load import ThreadedLoad
 from shardwright.adapters.clock import RealClock
 from shardwright.adapters.resp import RespTransport
+from shardwright.members.drills.control.write_accounting import Client, MemberClient
+from shardwright.members.drills.control.writers import TTL
+from shardwright.members.drills.findings import drill_findings
+from shardwright.members.run_context import RunContext
 from shardwright.model.drill import DrillKind, DrillOutcome, DrillTarget
 from shardwright.model.seat import Seat
 from shardwright.modes.cluster.control import drill as drilling
 from shardwright.modes.cluster.control.converge import converge
 from shardwright.modes.cluster.control.drill import Drill
 from shardwright.modes.cluster.topology import Shard, Topology
-from shardwright.modes.drills.control.write_accounting import Client, MemberClient
-from shardwright.modes.drills.control.writers import TTL
-from shardwright.modes.drills.findings import drill_findings
-from shardwright.modes.run_context import RunContext
 
 from .common import BenchmarkError, Spread, load, save, table, write_section
 

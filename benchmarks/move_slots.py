@@ -18,12 +18,12 @@ from unittest.mock import patch
 from shardwright.adapters.clock import RealClock
 from shardwright.adapters.resp import RespTransport
 from shardwright.app.environment import topology_of
+from shardwright.members.run_context import RunContext
 from shardwright.model.endpoint import Endpoint
 from shardwright.model.seat import Seat
 from shardwright.modes.cluster.control import run
 from shardwright.modes.cluster.control.converge import converge
 from shardwright.modes.cluster.plan import reshard
-from shardwright.modes.run_context import RunContext
 from shardwright.spec.load import loads
 
 

@@ -27,6 +27,7 @@ from tests.kit.simulation.strategies import topology
 
 from shardwright.adapters.clock import RealClock
 from shardwright.adapters.resp import RespTransport
+from shardwright.members.run_context import RunContext
 from shardwright.model.endpoint import Endpoint
 from shardwright.model.seat import Seat
 from shardwright.model.slots import SLOT_COUNT
@@ -38,7 +39,6 @@ from shardwright.modes.cluster.keep_observed_shards import keep_observed_shards
 from shardwright.modes.cluster.plan import plan
 from shardwright.modes.cluster.state import ClusterState
 from shardwright.modes.cluster.topology import Shard, Topology
-from shardwright.modes.run_context import RunContext
 from shardwright.ports import Addresses, Answer, Command, Transport
 
 from .common import Spread, load, save, table, write_section

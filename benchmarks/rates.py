@@ -30,11 +30,11 @@ from shardwright.adapters.resp import RespTransport
 from shardwright.engines import engine_of
 from shardwright.engines.product import Capability
 from shardwright.engines.version import Version
+from shardwright.members.run_context import RunContext
 from shardwright.model.seat import Seat
 from shardwright.modes.cluster.control.converge import converge
 from shardwright.modes.cluster.control.observation.observe import read_state
 from shardwright.modes.cluster.topology import Shard, Topology
-from shardwright.modes.run_context import RunContext
 
 from .common import BenchmarkError, Spread, load, table
 from .keys import fill

@@ -33,13 +33,13 @@ from tests.kit.traffic.accounting import TransportClient, Writer
 
 from shardwright.adapters.clock import RealClock
 from shardwright.adapters.resp import RespTransport
+from shardwright.members.run_context import RunContext
 from shardwright.model.seat import Seat
 from shardwright.model.slots import slot_of
 from shardwright.modes.cluster.control.converge import converge
 from shardwright.modes.cluster.control.observation.observe import read_state
 from shardwright.modes.cluster.control.phases.wait import not_whole
 from shardwright.modes.cluster.topology import Shard, Topology
-from shardwright.modes.run_context import RunContext
 
 from .common import BenchmarkError, Spread, load, save, table, write_section
 from .keys import fill

@@ -52,8 +52,8 @@ READS = {
 KEYS = frozenset({"APPEND", "DEL", "GETDEL", "GETSET", "INCR", "MSET", "SET", "SETEX", "UNLINK"})
 MEASURING = {
     "modes/cluster/control/canary_keys.py",
-    "modes/drills/control/writers.py",
-    "modes/drills/control/write_accounting.py",
+    "members/drills/control/writers.py",
+    "members/drills/control/write_accounting.py",
     "modes/sentinel/control/single_writer.py",
 }
 """Write keys of their own and remove them: measurements, not steps."""

@@ -128,7 +128,9 @@ def named_in(source: str) -> set[str]:
 
 def test_pure_code_imports_no_module_with_effects() -> None:
     """Only the modules that put a mode together may."""
-    joining = {f"shardwright/modes/{name}.py" for name in ("cluster/mode", "sentinel/mode", "run_context")}
+    joining = {
+        f"shardwright/{name}.py" for name in ("modes/cluster/mode", "modes/sentinel/mode", "members/run_context")
+    }
     nodes = ((s, node) for s in SOURCES if is_pure(s) for node in ast.walk(tree(s)) if isinstance(node, ast.ImportFrom))
     assert {
         s for s, node in nodes if {"control", "interrupts", "parallel"} & {*(node.module or "").split(".")}
@@ -136,7 +138,7 @@ def test_pure_code_imports_no_module_with_effects() -> None:
 
 
 def test_modes_import_no_hosts_and_plans_hold_no_addresses() -> None:
-    modes = [s for s in SOURCES if s.startswith("shardwright/modes/")]
+    modes = [s for s in SOURCES if s.startswith(("shardwright/modes/", "shardwright/members/"))]
     assert len(modes) > 50
     assert [s for s in modes if "HostSpec" in named_in(s)] == []
     planned = [s for s in modes if "/control/" not in s] + [

@@ -54,7 +54,7 @@ OURS = {
     "report": ("codes", "files", "html_page", "ledger"),
     "modes.cluster": ("plan", "control.converge", "control.migration", "control.phases", "control.run"),
     "modes.sentinel": ("plan", "control.carry_out", "control.converge", "control.run"),
-    "modes": ("drills", "replication.control.compare_replicas", "security.control.tls_change"),
+    "members": ("drills", "replication.control.compare_replicas", "security.control.tls_change"),
 }
 FORBIDDEN = (*LIBRARIES, "shardwright.backups", *(f"shardwright.{room}.{name}" for room in OURS for name in OURS[room]))
 """Modules and packages. The import of any module of a package imports the package, too."""

@@ -18,7 +18,7 @@ THE_TABLE = "server/temporary_settings.py"
 SETTERS = {
     THE_TABLE: "each temporary setting, and each step of a plan",
     "server/logins.py": "the passwords of cluster.yml",
-    "modes/security/control/tls_change.py": "the TLS settings of cluster.yml, and CLOSING_LINKS",
+    "members/security/control/tls_change.py": "the TLS settings of cluster.yml, and CLOSING_LINKS",
     "modes/sentinel/commands.py": "a server that joins or leaves",
     "modes/sentinel/control/fail_over.py": "RARE_PINGS and WRITES_WAIT",
     "modes/sentinel/control/promotion.py": "PREFERRED_REPLICA and DOWN_AFTER",
@@ -27,12 +27,12 @@ SETTERS = {
 }
 PAUSERS = {
     "modes/cluster/control/migration/pause_replicas.py",
-    "modes/replication/control/last_writes.py",
+    "members/replication/control/last_writes.py",
     "modes/sentinel/commands.py",
     "modes/sentinel/control/fail_over.py",
 }
 """Their pauses end by themselves."""
-USER_CHANGERS = {"server/logins.py", "server/users.py", "server/greeting_ban.py", "modes/security/behind.py"}
+USER_CHANGERS = {"server/logins.py", "server/users.py", "server/greeting_ban.py", "members/security/behind.py"}
 """`verify` compares what they set."""
 
 

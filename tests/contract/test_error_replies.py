@@ -8,9 +8,9 @@ import pytest
 from tests.contract.conftest import KINDS, MakeBench
 from tests.kit.loopback.bench import Bench, RealBench
 
+from shardwright.members.replication.silence_remedies import remedy
 from shardwright.model.wire import ReplyError, Silence
 from shardwright.modes.cluster.control.observation.observe import observe
-from shardwright.modes.replication.silence_remedies import remedy
 from shardwright.server.error_replies import RefusalReason, reason_of
 
 # Slots of the keys: b 3300, foo 12182.

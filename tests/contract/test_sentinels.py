@@ -15,9 +15,9 @@ from tests.kit.fake_sentinels.transport import Transport
 from tests.kit.loopback.sentinels import PASSWORD, Machine, machine_in
 
 from shardwright.engines.acl_roles import grants
+from shardwright.members.run_context import RunContext
 from shardwright.model.process import SERVER
 from shardwright.model.wire import Silence
-from shardwright.modes.run_context import RunContext
 from shardwright.modes.sentinel.parsing import parse_users
 from shardwright.server.greeting_ban import ban_greetings, lift_ban
 from shardwright.server.replies import parse_settings

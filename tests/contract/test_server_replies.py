@@ -10,8 +10,8 @@ from tests.contract.conftest import Workshop
 from tests.kit.engines.releases import RELEASES
 from tests.kit.loopback.bench import Bench, Release
 
-from shardwright.modes.replication.control.batch_digests import scan
-from shardwright.modes.replication.control.key_digests import summaries
+from shardwright.members.replication.control.batch_digests import scan
+from shardwright.members.replication.control.key_digests import summaries
 
 NOBODY = "f" * 40
 

@@ -17,11 +17,11 @@ from shardwright.app.request import Request
 from shardwright.app.session import Session
 from shardwright.engines import Version
 from shardwright.errors import ApplyError
+from shardwright.members.run_context import RunContext
 from shardwright.model.reboot import BootState, Note
 from shardwright.model.run import Command
 from shardwright.modes.cluster.control.maintenance import ClusterMaintenance
 from shardwright.modes.cluster.topology import Topology
-from shardwright.modes.run_context import RunContext
 from shardwright.platforms.hosts.platform import HostsPlatform
 
 LIVE = {"cluster-node-timeout": "2000", "repl-diskless-sync-delay": "0"}

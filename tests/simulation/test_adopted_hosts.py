@@ -7,13 +7,13 @@ from tests.kit.simulation.simulations import deploy, servers_for
 from tests.kit.traffic.accounting import FakeClient
 
 from shardwright.app.environment import topology_of
+from shardwright.members.run_context import RunContext
 from shardwright.model.plan import Phase, Replicate, Until
 from shardwright.model.progress import ProgressEvent
 from shardwright.modes.cluster.control.converge import converge
 from shardwright.modes.cluster.control.observation.observe import read_state
 from shardwright.modes.cluster.control.phases.wait import PhaseWait
 from shardwright.modes.cluster.topology import Topology
-from shardwright.modes.run_context import RunContext
 from shardwright.spec.load import loads
 
 SETTING = "cluster-allow-replica-migration"

@@ -8,9 +8,9 @@ from tests.kit.simulation.simulations import deploy, judge
 from tests.kit.simulation.strategies import topology
 
 from shardwright.errors import ObservationError
+from shardwright.members.run_context import RunContext
 from shardwright.modes.cluster.control.outages.down_members import obstacle_without
 from shardwright.modes.cluster.control.run import form_and_verify
-from shardwright.modes.run_context import RunContext
 
 SETTING = ("maxmemory-policy", "volatile-lru")
 

@@ -15,12 +15,12 @@ from tests.kit.traffic.accounting import FakeClient
 from tests.simulation.running_cluster import THREE, quick, running
 
 from shardwright.errors import ApplyError, PlanError
+from shardwright.members.drills.control import writers as drill_writes
+from shardwright.members.run_context import RunContext
 from shardwright.model.drill import DrillKind, DrillTarget
 from shardwright.model.report import Finding, Report
 from shardwright.modes.cluster.control import drill as drilling
 from shardwright.modes.cluster.control.drill import Drill, drill
-from shardwright.modes.drills.control import writers as drill_writes
-from shardwright.modes.run_context import RunContext
 
 
 class FakeFault:

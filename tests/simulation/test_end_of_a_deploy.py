@@ -3,8 +3,8 @@
 from tests.kit.simulation.simulations import judge
 from tests.simulation.running_cluster import THREE, quick, running
 
+from shardwright.members.run_context import RunContext
 from shardwright.modes.cluster.control.run import form_and_verify
-from shardwright.modes.run_context import RunContext
 
 
 def test_a_deploy_waits_for_servers_that_have_just_started():

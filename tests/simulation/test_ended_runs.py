@@ -16,11 +16,11 @@ from tests.kit.fake_runs.judge import Case, Crash
 from tests.kit.fake_runs.sentinels.trial import SentinelTrial
 
 from shardwright.app.deploy.stages import Deploy
+from shardwright.members.replication.control import last_writes
+from shardwright.members.security.control import tls_change
 from shardwright.modes.cluster.control import converge
 from shardwright.modes.cluster.control.migration import key_by_key
 from shardwright.modes.cluster.plan import release
-from shardwright.modes.replication.control import last_writes
-from shardwright.modes.security.control import tls_change
 from shardwright.modes.sentinel.control import fail_over
 from shardwright.modes.sentinel.control.ban_greetings import GreetingBan
 from shardwright.platforms.hosts.changes.plan import file_changes
@@ -173,7 +173,7 @@ def test_it_notices_a_password_that_files_get_before_servers(monkeypatch) -> Non
 
 
 def test_it_notices_a_setting_that_a_proved_run_leaves(monkeypatch) -> None:
-    monkeypatch.setattr("shardwright.modes.settings.control.read_restart_needs.dropped_settings", lambda *_: {})
+    monkeypatch.setattr("shardwright.members.settings.control.read_restart_needs.dropped_settings", lambda *_: {})
     flaws = unexcused(Case("live setting", 0, Way.KILL, Crash.NONE, reverted=True))
     assert "repl-timeout 90" in flaws["something remains"]
 
@@ -278,7 +278,7 @@ def unmarked(text: str, value: str) -> str:
     return APPENDONLY.sub(f"appendonly {value}", text)
 
 
-HOSTS, SECURITY = "platforms.hosts.changes", "modes.security"
+HOSTS, SECURITY = "platforms.hosts.changes", "members.security"
 BUGS = {
     "files get logins first": ("app.deploy.stages.Deploy.prepare_running_servers", nothing),
     "files stay": ("server.pending_settings.FileChange.text", lambda change, _taken: change.before),

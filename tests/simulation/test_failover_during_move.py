@@ -17,11 +17,11 @@ from tests.simulation.running_cluster import quick, running
 from tests.simulation.written_keys import THREE, lost, write
 
 from shardwright.errors import PlanError
+from shardwright.members.run_context import RunContext
 from shardwright.model.plan import ForceFullResync
 from shardwright.model.seat import Seat
 from shardwright.model.wire import Answer, Command
 from shardwright.modes.cluster.control.converge import converge
-from shardwright.modes.run_context import RunContext
 
 MOMENTS = [n / 2000 for n in range(2, 9)]
 """Seconds between the failover and the handing over: messages take up to 2 ms."""

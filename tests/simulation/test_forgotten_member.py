@@ -9,8 +9,8 @@ from tests.kit.simulation.simulations import deploy, servers_for
 from tests.kit.simulation.strategies import topology
 
 from shardwright.errors import ObservationError
+from shardwright.members.replication.held_servers import COPY_DELAY, FOR_EVER
 from shardwright.modes.cluster.control.phases.outlast_ban import forgotten_by
-from shardwright.modes.replication.held_servers import COPY_DELAY, FOR_EVER
 
 
 def test_a_run_does_not_wait_an_hour_for_the_end_of_a_ban() -> None:

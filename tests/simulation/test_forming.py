@@ -14,10 +14,10 @@ from tests.kit.simulation.simulations import deploy, interrupted, judge, servers
 from tests.kit.simulation.strategies import BROKEN_CONNECTIONS, Fault, Network, faults, networks, topologies, topology
 
 from shardwright.errors import ApplyError
+from shardwright.members.run_context import RunContext
 from shardwright.modes.cluster.control.converge import converge
 from shardwright.modes.cluster.control.run import verify_only
 from shardwright.modes.cluster.topology import Topology
-from shardwright.modes.run_context import RunContext
 
 THREE = topology(3, 1)
 quickly = examples(25)

@@ -6,9 +6,9 @@ from tests.kit.simulation.simulations import deploy
 
 from shardwright.app.environment import read, topology_of
 from shardwright.errors import PlanError
+from shardwright.members.run_context import RunContext
 from shardwright.modes.cluster.control.growth import growth_hazards
 from shardwright.modes.cluster.control.run import preview_plan
-from shardwright.modes.run_context import RunContext
 from shardwright.platforms.hosts.seats import seats_of
 
 

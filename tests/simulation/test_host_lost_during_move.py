@@ -19,12 +19,12 @@ from tests.simulation.running_cluster import quick, running
 from tests.simulation.written_keys import THREE, lost, write
 
 from shardwright.errors import PlanError, ServersSilent
+from shardwright.members.run_context import RunContext
 from shardwright.model.seat import Seat
 from shardwright.model.wire import Answer, Command
 from shardwright.modes.cluster.control.converge import converge
 from shardwright.modes.cluster.control.observation.observe import read_fitted_state
 from shardwright.modes.cluster.topology import Topology
-from shardwright.modes.run_context import RunContext
 
 KEYS = {f"k{n}": f"v{n}" for n in range(2000)}
 each_end = pytest.mark.parametrize("end", ["source", "target"])

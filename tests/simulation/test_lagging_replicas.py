@@ -12,9 +12,9 @@ from tests.kit.traffic.accounting import TransportClient
 from tests.simulation.running_cluster import THREE, quick, running
 
 from shardwright.errors import ApplyError
+from shardwright.members.run_context import RunContext
 from shardwright.model.progress import Moment, ProgressEvent
 from shardwright.modes.cluster.control.converge import converge
-from shardwright.modes.run_context import RunContext
 
 KEYS = [f"{{b}}{n}" for n in range(3)]
 SLOT = 3300

@@ -7,9 +7,9 @@ from tests.kit.simulation.strategies import topology
 from tests.simulation.running_cluster import quick, running
 from tests.simulation.written_keys import lost, write
 
+from shardwright.members.run_context import RunContext
 from shardwright.modes.cluster.control.converge import await_views
 from shardwright.modes.cluster.control.run import form_and_verify
-from shardwright.modes.run_context import RunContext
 
 KEYS = {f"k{n}": "v" for n in range(60)}
 

@@ -15,11 +15,11 @@ from tests.kit.simulation.simulations import judge
 from tests.kit.simulation.strategies import topology
 from tests.simulation.running_cluster import quick, running, writing
 
+from shardwright.members.run_context import RunContext
 from shardwright.model.seat import Seat
 from shardwright.model.wire import Answer, Command, ReplyError, Silence
 from shardwright.modes.cluster.control.converge import converge
 from shardwright.modes.cluster.topology import Topology
-from shardwright.modes.run_context import RunContext
 
 FAILOVER: Command = ("CLUSTER", "FAILOVER")
 LINK: Command = ("CLIENT", "LIST", "TYPE", "MASTER")

@@ -18,11 +18,11 @@ from shardwright.app.deploy import stages
 from shardwright.app.power import start
 from shardwright.app.request import Request
 from shardwright.errors import ShardwrightError
+from shardwright.members.applied_phases import PhaseRecord
+from shardwright.members.replication.key_watch import KeyWatch
+from shardwright.members.replication.recovery import Recovery, recover
+from shardwright.members.run_context import RunContext
 from shardwright.model.run import Command
-from shardwright.modes.applied_phases import PhaseRecord
-from shardwright.modes.replication.key_watch import KeyWatch
-from shardwright.modes.replication.recovery import Recovery, recover
-from shardwright.modes.run_context import RunContext
 from shardwright.spec.model import Mode
 
 SETTINGS = [

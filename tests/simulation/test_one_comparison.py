@@ -10,10 +10,10 @@ from tests.kit.simulation.strategies import topology
 from tests.simulation.running_cluster import quick, running
 from tests.simulation.written_keys import write
 
+from shardwright.members.replication.control.compare_replicas import FRESH, compare_replicas, replica_findings
+from shardwright.members.run_context import RunContext
 from shardwright.model.wire import ReplyError
 from shardwright.modes.cluster.control.run import form_and_verify
-from shardwright.modes.replication.control.compare_replicas import FRESH, compare_replicas, replica_findings
-from shardwright.modes.run_context import RunContext
 
 WANTED = quick(topology(3, 1))
 LINKS = {replica: shard.primary for shard in WANTED.shards for replica in shard.members if replica != shard.primary}

@@ -18,13 +18,13 @@ from tests.kit.simulation.simulations import judge, servers_for
 from tests.kit.simulation.strategies import BROKEN_CONNECTIONS, Fault, topology
 
 from shardwright.errors import ApplyError, ObservationError, PlanError, ShardwrightError
+from shardwright.members.run_context import RunContext
+from shardwright.members.security.control.password_rotation import Rotation
 from shardwright.model.saved_plan import SavedPlan
 from shardwright.model.seat import Seat
 from shardwright.model.secret import Secret
 from shardwright.modes.cluster.control.run import RunResult, form_and_verify, preview_plan, verify_only
 from shardwright.modes.cluster.topology import Topology
-from shardwright.modes.run_context import RunContext
-from shardwright.modes.security.control.password_rotation import Rotation
 from shardwright.spec.model import Security
 
 OLD, NEW, THIRD = "old pässword 'quoted'", 'new "password" ü\\', "somebody else's password"

@@ -18,10 +18,10 @@ from tests.simulation.running_cluster import quick, running
 from tests.simulation.written_keys import lost, write
 
 from shardwright.errors import PlanError
+from shardwright.members.run_context import RunContext
 from shardwright.model.plan import Promote
 from shardwright.modes.cluster.control.converge import converge
 from shardwright.modes.cluster.control.outages.promotion import promote
-from shardwright.modes.run_context import RunContext
 
 FATES = ("runs", "restarts", "loses its files", "is reinstalled")
 SHARDS = [fates for replicas in (1, 2) for fates in combinations_with_replacement(FATES, replicas)]

@@ -14,8 +14,8 @@ from tests.simulation.host_fates import KEYS, meet_fate
 from tests.simulation.written_keys import lost
 
 from shardwright.app.data_safety.recovery import promote_orphans
+from shardwright.members.run_context import RunContext
 from shardwright.modes.cluster.mode import ClusterMode
-from shardwright.modes.run_context import RunContext
 from shardwright.spec.model import Mode
 
 

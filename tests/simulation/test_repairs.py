@@ -16,6 +16,7 @@ from tests.kit.simulation.strategies import Network, networks, topology
 from tests.simulation.running_cluster import quick, running
 
 from shardwright.errors import ApplyError
+from shardwright.members.run_context import RunContext
 from shardwright.model.plan import Configure, Failover, Meet, Phase, PhaseKind, Step, worded
 from shardwright.model.progress import ProgressEvent
 from shardwright.model.seat import Seat
@@ -23,7 +24,6 @@ from shardwright.model.wire import Answer, Command
 from shardwright.modes.cluster.commands import commands
 from shardwright.modes.cluster.control.converge import Outcome, converge
 from shardwright.modes.cluster.topology import Topology
-from shardwright.modes.run_context import RunContext
 
 Change = tuple[Seat, Command]
 LOSSY = [Network(seed, (0.0002, 0.05), 0.05) for seed in (0, 1, 3, 5, 6, 7)]

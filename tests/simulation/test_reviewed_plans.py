@@ -7,9 +7,9 @@ from tests.kit.simulation.simulations import judge, servers_for
 from tests.kit.simulation.strategies import topology
 
 from shardwright.errors import PlanError
+from shardwright.members.run_context import RunContext
 from shardwright.model.saved_plan import SavedPlan
 from shardwright.modes.cluster.control.run import PlanPreview, form_and_verify, preview_plan
-from shardwright.modes.run_context import RunContext
 
 
 def kept(seen: PlanPreview) -> SavedPlan:

@@ -15,12 +15,12 @@ from tests.kit.simulation.strategies import Network, topology
 from tests.kit.traffic.accounting import FakeClient, Writer
 
 from shardwright.errors import PlanError, ShardwrightError
+from shardwright.members.run_context import RunContext
 from shardwright.model.saved_plan import SavedPlan
 from shardwright.model.seat import Seat
 from shardwright.modes.cluster.control.converge import Outcome, converge
 from shardwright.modes.cluster.control.run import preview_plan
 from shardwright.modes.cluster.topology import Topology
-from shardwright.modes.run_context import RunContext
 
 BASE = {"appendonly": "yes", "cluster-node-timeout": "2000", "repl-diskless-sync-delay": "0"}
 AT_START = {**BASE, "databases": "32"}

@@ -16,13 +16,13 @@ from tests.kit.traffic.accounting import Account, TransportClient, Writer
 from tests.simulation.running_cluster import PERSISTENT, THREE, quick, running, writing
 
 from shardwright.errors import PlanError, ShardwrightError
+from shardwright.members.run_context import RunContext
 from shardwright.model.endpoint import Endpoint
 from shardwright.model.plan import Replicate
 from shardwright.model.progress import Moment, ProgressEvent
 from shardwright.modes.cluster.control.converge import converge
 from shardwright.modes.cluster.control.run import form_and_verify
 from shardwright.modes.cluster.topology import Topology
-from shardwright.modes.run_context import RunContext
 
 quickly = examples(15)
 

@@ -16,6 +16,7 @@ from tests.simulation.running_cluster import quick
 from tests.simulation.written_keys import THREE, lost, write
 
 from shardwright.errors import ApplyError, PlanError, ServersSilent
+from shardwright.members.run_context import RunContext
 from shardwright.model.server_modules import ModuleState
 from shardwright.model.slot_steps import MigrateSlots
 from shardwright.model.slots import SlotSet, slot_of
@@ -27,7 +28,6 @@ from shardwright.modes.cluster.control.observation.observe import read_state
 from shardwright.modes.cluster.merge_views import with_views
 from shardwright.modes.cluster.plan import plan, still_settling
 from shardwright.modes.cluster.settled_shards import settled_shards
-from shardwright.modes.run_context import RunContext
 
 EVEN = quick(THREE)
 ONE, TWO, OTHER = EVEN.shards

@@ -11,10 +11,10 @@ from tests.simulation.host_fates import KEYS
 from tests.simulation.written_keys import lost, write
 
 from shardwright.errors import ShardwrightError
+from shardwright.members.run_context import RunContext
 from shardwright.model.report import Severity
 from shardwright.modes.cluster.control.converge import converge
 from shardwright.modes.cluster.control.run import form_and_verify
-from shardwright.modes.run_context import RunContext
 
 PRODUCTS = pytest.mark.parametrize("product", ["valkey", "redis"])
 SETTINGS = {"appendonly": "yes", "cluster-allow-replica-migration": "no"}

@@ -7,10 +7,10 @@ from tests.simulation.filled_cluster import filled
 from tests.simulation.host_fates import KEYS
 from tests.simulation.written_keys import lost
 
+from shardwright.members.run_context import RunContext
 from shardwright.modes.cluster.control.observation.observe import read_fitted_state
 from shardwright.modes.cluster.mode import ClusterMode
 from shardwright.modes.cluster.verify import verify
-from shardwright.modes.run_context import RunContext
 
 
 def test_primaries_are_handed_over_only_if_a_zone_has_half_of_them():

@@ -12,8 +12,8 @@ from tests.simulation.host_fates import KEYS, meet_fate
 from tests.simulation.running_cluster import running
 from tests.simulation.written_keys import lost, write
 
+from shardwright.members.run_context import RunContext
 from shardwright.modes.cluster.control.run import form_and_verify
-from shardwright.modes.run_context import RunContext
 
 PRODUCTS = pytest.mark.parametrize("product", ["valkey", "redis"])
 

@@ -13,12 +13,12 @@ from tests.simulation.running_cluster import quick, running
 from tests.simulation.written_keys import lost, write
 
 from shardwright.app.environment import topology_of
+from shardwright.members.run_context import RunContext
 from shardwright.model.plan import Failover
 from shardwright.modes.cluster.control.converge import converge
 from shardwright.modes.cluster.control.observation.observe import read_fitted_state
 from shardwright.modes.cluster.mode import ClusterMode
 from shardwright.modes.cluster.verify import verify
-from shardwright.modes.run_context import RunContext
 
 
 def sites(zones="aaabbb", replicas=1, primary_zone="", shards=3, instances=1):

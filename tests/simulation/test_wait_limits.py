@@ -10,6 +10,7 @@ from tests.kit.fake_cluster.cluster import FakeCluster
 from tests.kit.loopback.clusters import laid_out
 from tests.kit.simulation.simulations import deploy, servers_for
 
+from shardwright.members.run_context import RunContext
 from shardwright.model.plan import Phase, Until
 from shardwright.model.report import Severity
 from shardwright.model.seat import Seat
@@ -18,7 +19,6 @@ from shardwright.modes.cluster.control.canary_keys import check_canaries
 from shardwright.modes.cluster.control.converge import await_views
 from shardwright.modes.cluster.control.observation.observe import read_state
 from shardwright.modes.cluster.control.phases.diagnose import unmet_error
-from shardwright.modes.run_context import RunContext
 from shardwright.ports import ReplyError
 
 

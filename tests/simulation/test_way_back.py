@@ -29,11 +29,11 @@ from tests.kit.traffic.accounting import FakeClient
 from shardwright.app.environment import load, topology_of
 from shardwright.app.options.run_options import CONSENTS
 from shardwright.errors import SpecError
+from shardwright.members.run_context import RunContext
 from shardwright.model.seat import Seat
 from shardwright.model.start_state import StartState
 from shardwright.modes.cluster.control.run import form_and_verify
 from shardwright.modes.cluster.topology import Topology
-from shardwright.modes.run_context import RunContext
 from shardwright.spec.load import loads
 from shardwright.spec.schema.document import KubernetesSection, SpecSection
 

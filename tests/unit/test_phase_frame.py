@@ -4,10 +4,10 @@ import pytest
 from tests.kit.simulation.strategies import topology
 
 from shardwright.errors import PlanError
+from shardwright.members.applied_phases import PhaseRecord
+from shardwright.members.phase_frame import PhaseFrame
 from shardwright.model.plan import Phase, Promote, Until
 from shardwright.model.progress import Moment
-from shardwright.modes.applied_phases import PhaseRecord
-from shardwright.modes.phase_frame import PhaseFrame
 from shardwright.ports import no_lock
 
 PHASE = Phase("promote", tuple(map(Promote, topology(3, 0).nodes)), Until.PROMOTED, 10)

@@ -13,6 +13,8 @@ from dataclasses import replace
 
 from shardwright.app.session import Session
 from shardwright.errors import ServersSilent, ShardwrightError
+from shardwright.members.replication.down_members import Obstacle, behind_finding
+from shardwright.members.replication.silence_remedies import CUT_OFF, refusal_hint, unreached
 from shardwright.model.consent import asks_for
 from shardwright.model.hazard_kind import HazardKind
 from shardwright.model.option_words import ENVIRONMENT
@@ -21,8 +23,6 @@ from shardwright.model.report import Report
 from shardwright.model.seat import Seat
 from shardwright.model.wire import Silence
 from shardwright.model.wording import listed
-from shardwright.modes.replication.down_members import Obstacle, behind_finding
-from shardwright.modes.replication.silence_remedies import CUT_OFF, refusal_hint, unreached
 from shardwright.waiting import Wait
 
 CONSENT = HazardKind.SKIPS_DOWN_MEMBERS

@@ -7,16 +7,16 @@ from contextlib import closing
 
 from shardwright.app.session import Session
 from shardwright.errors import PlanError, ShardwrightError
+from shardwright.members.replication.control.last_copies import read_last_copy_hazards
+from shardwright.members.replication.control.last_writes import read_copies
+from shardwright.members.replication.stop_hazards import CopyState, last_copy_hazards, last_in_memory, removal_hazards
+from shardwright.members.settings.server_configuration import persistence_settings
 from shardwright.model.hazard_kind import HazardKind
 from shardwright.model.plan import Hazard
 from shardwright.model.report import Severity
 from shardwright.model.seat import Seat
 from shardwright.model.start_state import storage_losses
 from shardwright.model.wording import listed
-from shardwright.modes.replication.control.last_copies import read_last_copy_hazards
-from shardwright.modes.replication.control.last_writes import read_copies
-from shardwright.modes.replication.stop_hazards import CopyState, last_copy_hazards, last_in_memory, removal_hazards
-from shardwright.modes.settings.server_configuration import persistence_settings
 from shardwright.server.last_save import ON_EXIT, saves_on_exit
 
 

@@ -5,9 +5,9 @@ from __future__ import annotations
 from collections.abc import Iterable
 
 from shardwright.app.session import Session
+from shardwright.members.run_context import RunContext
+from shardwright.members.settings.control.undo_leftovers import undo_leftovers
 from shardwright.model.report import Finding
-from shardwright.modes.run_context import RunContext
-from shardwright.modes.settings.control.undo_leftovers import undo_leftovers
 from shardwright.ports import no_lock
 
 

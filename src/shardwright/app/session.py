@@ -23,6 +23,10 @@ from shardwright.app.request import Request
 from shardwright.app.site import Site
 from shardwright.app.verbs import Verb, verb_of
 from shardwright.errors import ShardwrightError
+from shardwright.members.applied_phases import PhaseRecord
+from shardwright.members.replication.key_watch import KeyWatch
+from shardwright.members.run_context import RunContext
+from shardwright.members.security.control.password_rotation import Rotation
 from shardwright.model.hazard_kind import HazardKind
 from shardwright.model.login import Login
 from shardwright.model.option_words import Wording
@@ -31,11 +35,7 @@ from shardwright.model.report import Finding, Report
 from shardwright.model.run import RunRecord
 from shardwright.model.seat import Seat
 from shardwright.model.wire import Silence
-from shardwright.modes.applied_phases import PhaseRecord
 from shardwright.modes.mode import Mode, RunResult
-from shardwright.modes.replication.key_watch import KeyWatch
-from shardwright.modes.run_context import RunContext
-from shardwright.modes.security.control.password_rotation import Rotation
 from shardwright.platforms.platform import Platform
 from shardwright.ports import RequireLock, Transport, no_lock
 from shardwright.report.output import echo
@@ -43,9 +43,9 @@ from shardwright.report.output import echo
 if TYPE_CHECKING:
     from shardwright.adapters.resp import RespTransport
     from shardwright.app.preview import Preview
-    from shardwright.modes.replication.control.large_keys import LargeKey
-    from shardwright.modes.security.control.certificate_renewal import CertificateRenewal
-    from shardwright.modes.security.control.tls_change import TlsChange
+    from shardwright.members.replication.control.large_keys import LargeKey
+    from shardwright.members.security.control.certificate_renewal import CertificateRenewal
+    from shardwright.members.security.control.tls_change import TlsChange
 
 CONNECT_SECONDS = 15.0
 
@@ -272,7 +272,7 @@ class Session:
         certificates, tls = self.environment.certificates, self.environment.spec.tls
         if certificates is None or tls is None or self.tls is None:
             return None
-        from shardwright.modes.security.control.certificate_renewal import CertificateRenewal  # slow to import
+        from shardwright.members.security.control.certificate_renewal import CertificateRenewal  # slow to import
 
         platform = self.platform
         return CertificateRenewal(
@@ -294,7 +294,7 @@ class Session:
         if self.verb.only_reads or self.environment.spec.kubernetes is not None:
             return None
         from shardwright.adapters.resp import RespTransport
-        from shardwright.modes.security.control.tls_change import TlsChange
+        from shardwright.members.security.control.tls_change import TlsChange
 
         assert isinstance(transport, RespTransport)
         served = self.tls.served if self.tls is not None else None

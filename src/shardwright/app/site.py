@@ -15,13 +15,13 @@ from shardwright.server.users import UserLines
 if TYPE_CHECKING:
     from shardwright.app.environment import Environment
     from shardwright.app.job import Job
+    from shardwright.members.replication.recovery import Recovery
     from shardwright.model.disk import Disk
     from shardwright.model.placement import HostResources, PlaceForecast
     from shardwright.model.progress import PhaseProgress
     from shardwright.model.report import Finding, Report
     from shardwright.model.seat import Seat
     from shardwright.modes.mode import RunResult
-    from shardwright.modes.replication.recovery import Recovery
     from shardwright.platforms.seed_files import SeedFiles
     from shardwright.platforms.survey_script import DiskVerb
     from shardwright.ports import Supervisor

@@ -15,6 +15,11 @@ from shardwright.model.plan import Phase
 from shardwright.server.users import UserLines, Users
 
 if TYPE_CHECKING:
+    from shardwright.members.replication.down_members import Obstacle
+    from shardwright.members.replication.maintenance import Group
+    from shardwright.members.replication.survey import ReadDisks, ShardSurvey
+    from shardwright.members.replication.vanished_hosts import Vanished
+    from shardwright.members.run_context import RunContext
     from shardwright.model.drill import DrillKind, DrillTarget
     from shardwright.model.placement import Placement
     from shardwright.model.plan import Failover, Hazard, Phase, Plan
@@ -25,11 +30,6 @@ if TYPE_CHECKING:
     from shardwright.model.seat import Seat
     from shardwright.model.servers import Servers
     from shardwright.model.shard_state import ShardState
-    from shardwright.modes.replication.down_members import Obstacle
-    from shardwright.modes.replication.maintenance import Group
-    from shardwright.modes.replication.survey import ReadDisks, ShardSurvey
-    from shardwright.modes.replication.vanished_hosts import Vanished
-    from shardwright.modes.run_context import RunContext
     from shardwright.ports import Fault, Load, Transport
     from shardwright.server.host_drift import HostDrift
 

@@ -25,8 +25,8 @@ from shardwright.adapters.undeclared_seats import AnnouncedAddresses
 from shardwright.app.adopt.look import look_at_cluster
 from shardwright.app.environment import topology_of
 from shardwright.errors import ObservationError
+from shardwright.members.settings.server_configuration import server_configuration
 from shardwright.model.process import Home
-from shardwright.modes.settings.server_configuration import server_configuration
 from shardwright.spec.load import load
 
 pytestmark = pytest.mark.engine

@@ -25,8 +25,8 @@ from shardwright.app.backup import data_access
 from shardwright.backups import sources
 from shardwright.backups.control import copy_shard, snapshot_server
 from shardwright.backups.control.copy_shard import ShardCopier
+from shardwright.members.replication.control.bandwidth import BandwidthLimit
 from shardwright.model.backup import CopyShard
-from shardwright.modes.replication.control.bandwidth import BandwidthLimit
 from shardwright.waiting import Wait
 
 pytestmark = pytest.mark.engine

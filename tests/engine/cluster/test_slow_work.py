@@ -9,10 +9,10 @@ from tests.kit.engines.releases import releases
 from tests.kit.loopback.clusters import lab
 from tests.kit.waiting import wait_for
 
+from shardwright.members.replication.control import last_writes
 from shardwright.model.plan import Phase, Until
 from shardwright.modes.cluster.control.observation.observe import read_state
 from shardwright.modes.cluster.control.phases.wait import PhaseWait
-from shardwright.modes.replication.control import last_writes
 
 pytestmark = pytest.mark.engine
 

@@ -16,9 +16,9 @@ from tests.kit.ports import block
 from tests.kit.waiting import wait_for
 
 from shardwright.errors import ApplyError
+from shardwright.members.replication.control.await_saved import STALL_LIMIT, await_saved
 from shardwright.modes.cluster.control.observation.observe import read_state
 from shardwright.modes.cluster.control.run import form_and_verify
-from shardwright.modes.replication.control.await_saved import STALL_LIMIT, await_saved
 
 pytestmark = pytest.mark.engine
 

@@ -15,15 +15,15 @@ from tests.kit.projects.environments import ROOT
 from tests.kit.waiting import wait_for
 
 from shardwright.adapters.resp import RespTransport
+from shardwright.members.replication.control.survey import look_at_copies
+from shardwright.members.replication.lost_copies import judge_loss
+from shardwright.members.replication.recovery import STALE, recover
 from shardwright.model.disk import Disk
 from shardwright.model.endpoint import Endpoint
 from shardwright.model.login import Login
 from shardwright.model.seat import Seat
 from shardwright.model.secret import Secret
 from shardwright.modes.cluster.survey import survey_shards
-from shardwright.modes.replication.control.survey import look_at_copies
-from shardwright.modes.replication.lost_copies import judge_loss
-from shardwright.modes.replication.recovery import STALE, recover
 from shardwright.platforms.kubernetes.control.pods.look_pods import Places
 
 pytestmark = pytest.mark.engine

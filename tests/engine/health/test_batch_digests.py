@@ -10,7 +10,7 @@ from tests.kit.engines.releases import each_release, release_or_skip
 from tests.kit.imports.importing import LATER, old_server
 from tests.kit.loopback.servers import bundled_binary
 
-from shardwright.modes.replication.control.batch_digests import BatchDigests, KeyPage, scan
+from shardwright.members.replication.control.batch_digests import BatchDigests, KeyPage, scan
 
 pytestmark = pytest.mark.engine
 

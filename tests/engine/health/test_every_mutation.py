@@ -23,9 +23,9 @@ from tests.kit.projects.certificates import Authority
 from tests.kit.waiting import wait_for
 
 from shardwright.adapters.resp import RespTransport
+from shardwright.members.security.control.password_rotation import Rotation
 from shardwright.modes.cluster.control.find_drift import find_drift
 from shardwright.modes.cluster.control.run import verify_only
-from shardwright.modes.security.control.password_rotation import Rotation
 
 pytestmark = pytest.mark.engine
 

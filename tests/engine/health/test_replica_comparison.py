@@ -23,8 +23,8 @@ from tests.kit.waiting import wait_for
 
 from shardwright.adapters.clock import RealClock
 from shardwright.adapters.resp import RespTransport
-from shardwright.modes.replication.control import compare_keys, compare_replicas
-from shardwright.modes.run_context import RunContext
+from shardwright.members.replication.control import compare_keys, compare_replicas
+from shardwright.members.run_context import RunContext
 
 pytestmark = pytest.mark.engine
 

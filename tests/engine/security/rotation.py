@@ -9,12 +9,12 @@ from tests.kit.loopback.servers import LocalAddresses
 
 from shardwright.adapters.clock import RealClock
 from shardwright.adapters.resp import RespTransport
+from shardwright.members.run_context import RunContext
+from shardwright.members.security.control.password_rotation import Rotation
 from shardwright.model.login import Login
 from shardwright.model.progress import Progress, ProgressEvent
 from shardwright.model.report import Report
 from shardwright.modes.cluster.control.run import form_and_verify
-from shardwright.modes.run_context import RunContext
-from shardwright.modes.security.control.password_rotation import Rotation
 from shardwright.spec.model import Security
 
 SETTINGS = {"min-replicas-to-write": "1"}

@@ -207,7 +207,7 @@ def test_an_open_deployment_gets_a_password_and_then_users(machine: Machine) -> 
 
 @releases("redis-7.0")
 def test_a_monitor_is_found_on_a_server_with_many_clients(machine: Machine, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("shardwright.modes.settings.control.monitor_clients.MANY_CLIENTS", 0)
+    monkeypatch.setattr("shardwright.members.settings.control.monitor_clients.MANY_CLIENTS", 0)
     machine.start()
     machine.deploy()
     with machine.at(machine.ports[1]).monitor():

@@ -26,9 +26,9 @@ from tests.kit.waiting import wait_for
 
 from shardwright.adapters.clock import RealClock
 from shardwright.errors import ServersSilent
+from shardwright.members.replication.held_servers import COPY_DELAY, FOR_EVER
 from shardwright.model.seat import Seat
 from shardwright.model.wire import Answer, Command
-from shardwright.modes.replication.held_servers import COPY_DELAY, FOR_EVER
 
 pytestmark = pytest.mark.engine
 by_key = releases("redis-7.0", long=("valkey-8.1", "redis-8.0", "redis-8.8"))

@@ -30,12 +30,12 @@ from tests.kit.waiting import wait_for
 from shardwright.adapters.resp import RespTransport
 from shardwright.engines.product import Capability
 from shardwright.errors import ApplyError
+from shardwright.members.replication.control.large_keys import keys_of_at_least
 from shardwright.model.progress import no_progress
 from shardwright.modes.cluster.control.converge import converge
 from shardwright.modes.cluster.control.observation.observe import read_state
 from shardwright.modes.cluster.control.run import preview_plan
 from shardwright.modes.cluster.server_features import supports
-from shardwright.modes.replication.control.large_keys import keys_of_at_least
 
 pytestmark = pytest.mark.engine
 

@@ -21,8 +21,8 @@ from tests.kit.waiting import wait_for
 from shardwright.app.deploy.stages import Deploy
 from shardwright.app.hosts.site import HostSite
 from shardwright.errors import ApplyError
+from shardwright.members.security.control.tls_change import TlsChange
 from shardwright.modes.cluster.control.phases.carry_out import PhaseRunner
-from shardwright.modes.security.control.tls_change import TlsChange
 from shardwright.platforms.hosts.control.supervisor import HostsSupervisor
 
 pytestmark = [pytest.mark.engine, pytest.mark.timeout(900)]

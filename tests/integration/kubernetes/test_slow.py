@@ -22,11 +22,11 @@ from tests.kit.waiting import wait_for
 
 from shardwright.adapters.clock import RealClock
 from shardwright.adapters.resp import RespTransport
+from shardwright.members.replication.control.distance import with_breaks
 from shardwright.model.endpoint import Endpoint
 from shardwright.model.login import Login
 from shardwright.model.seat import Seat
 from shardwright.model.secret import Secret
-from shardwright.modes.replication.control.distance import with_breaks
 from shardwright.platforms.kubernetes.control.client.api import Api
 from shardwright.platforms.kubernetes.control.client.kubeconfig import login
 from shardwright.platforms.kubernetes.control.client.port_forward import PodStreams

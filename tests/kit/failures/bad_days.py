@@ -13,11 +13,11 @@ from itertools import combinations_with_replacement, product
 from types import SimpleNamespace
 
 from shardwright.errors import ApplyError, ObservationError, PlanError, ServersSilent
+from shardwright.members.replication.survey import ServerAnswer
 from shardwright.model.disk import NOT_LOOKED_AT, Disk, Position, Start
 from shardwright.model.seat import Seat
 from shardwright.model.wire import Silence
 from shardwright.modes.cluster.survey import survey_shards
-from shardwright.modes.replication.survey import ServerAnswer
 from shardwright.modes.sentinel.state import SentinelView, State, Watch
 from shardwright.modes.sentinel.survey import survey_shard
 

@@ -22,13 +22,13 @@ from shardwright.app.request import Request
 from shardwright.app.session import Session
 from shardwright.engines import Version
 from shardwright.errors import ApplyError, ShardwrightError
+from shardwright.members.run_context import RunContext
+from shardwright.members.security.control.tls_change import TlsChange
 from shardwright.model.disk import Disk
 from shardwright.model.reboot import BootState, Note
 from shardwright.model.run import Command
 from shardwright.model.seat import Seat
 from shardwright.model.start_state import StartState
-from shardwright.modes.run_context import RunContext
-from shardwright.modes.security.control.tls_change import TlsChange
 from shardwright.platforms.hosts.changes.plan import Change, Stage
 from shardwright.platforms.hosts.changes.removal import unused_certificates
 from shardwright.platforms.hosts.control.host_access import HostInspection

@@ -21,6 +21,7 @@ from tests.kit.ports import block
 from tests.kit.waiting import wait_for
 
 from shardwright.adapters.resp import RespTransport
+from shardwright.members.run_context import RunContext
 from shardwright.model.endpoint import Endpoint
 from shardwright.model.login import Login
 from shardwright.model.report import Finding, Report
@@ -29,7 +30,6 @@ from shardwright.model.secret import Secret
 from shardwright.modes.cluster.control.converge import Outcome, converge
 from shardwright.modes.cluster.control.run import form_and_verify, verify_only
 from shardwright.modes.cluster.topology import Shard, Topology
-from shardwright.modes.run_context import RunContext
 from shardwright.ports import Transport
 from shardwright.spec.model import Security
 

@@ -27,11 +27,11 @@ from tests.kit.waiting import wait_for
 from shardwright.adapters.clock import RealClock
 from shardwright.adapters.resp import RespTransport
 from shardwright.app.environment import topology_of
+from shardwright.members.run_context import RunContext
 from shardwright.model.login import Login
 from shardwright.model.progress import Progress, no_progress
 from shardwright.model.secret import Secret
 from shardwright.modes.cluster.control.converge import converge
-from shardwright.modes.run_context import RunContext
 from shardwright.server.appendonly import with_appendonly
 from shardwright.spec.model import Persistence
 

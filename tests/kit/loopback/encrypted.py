@@ -20,15 +20,15 @@ from tests.kit.waiting import wait_for
 from shardwright.adapters.clock import RealClock
 from shardwright.adapters.resp import RespTransport
 from shardwright.adapters.tls_stream import TlsConnector
+from shardwright.members.run_context import RunContext
+from shardwright.members.security.control.certificate_renewal import CertificateRenewal
+from shardwright.members.security.control.tls_change import TlsChange
 from shardwright.model.certificates import Certificates, Leaf
 from shardwright.model.endpoint import Endpoint
 from shardwright.model.report import Report
 from shardwright.model.seat import Seat
 from shardwright.model.secret import Secret
 from shardwright.modes.cluster.control.run import RunResult, form_and_verify, verify_only
-from shardwright.modes.run_context import RunContext
-from shardwright.modes.security.control.certificate_renewal import CertificateRenewal
-from shardwright.modes.security.control.tls_change import TlsChange
 from shardwright.spec.model.tls import Tls
 
 OFFSET = 20_000

@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from collections.abc import Collection
 
+from shardwright.members.replication.consent import require_consent
 from shardwright.model.plan import Plan
 from shardwright.model.seat import Seat
 from shardwright.modes.mode import Maintenance
-from shardwright.modes.replication.consent import require_consent
 
 
 def hand_over(servers: Maintenance, failing: Collection[Seat]) -> Plan:

@@ -4,10 +4,10 @@ from __future__ import annotations
 
 import time
 
+from shardwright.members.replication.recovery import recover
+from shardwright.members.run_context import RunContext
 from shardwright.modes.cluster.control.observation.survey import survey
 from shardwright.modes.cluster.control.outages.promotion import promote
-from shardwright.modes.replication.recovery import recover
-from shardwright.modes.run_context import RunContext
 
 
 def promote_newest(topology, transport, clock) -> dict[str, bool]:

@@ -21,12 +21,12 @@ from tests.kit.waiting import wait_for
 from shardwright.adapters.clock import RealClock
 from shardwright.adapters.resp import RespTransport
 from shardwright.app.environment import Environment
+from shardwright.members.run_context import RunContext
+from shardwright.members.security.control.password_rotation import Rotation
 from shardwright.model.login import Login
 from shardwright.model.process import SERVER, Home, Process, beside
 from shardwright.model.seat import Seat
 from shardwright.model.start_state import StartState
-from shardwright.modes.run_context import RunContext
-from shardwright.modes.security.control.password_rotation import Rotation
 from shardwright.ports import Transport
 from shardwright.rendering import render
 from shardwright.server.start_lines import start_lines

@@ -16,10 +16,10 @@ from tests.kit.loopback.servers import Server
 from tests.kit.traffic.writer import Told
 
 from shardwright.app.environment import topology_of
+from shardwright.members.run_context import RunContext
 from shardwright.model.slots import slot_of
 from shardwright.modes.cluster.control.run import form_and_verify
 from shardwright.modes.cluster.topology import Topology
-from shardwright.modes.run_context import RunContext
 from shardwright.spec.model import ClusterSpec, Domain, EngineChoice, HostSpec, Persistence, Product
 
 SHORT = "3000"

@@ -12,13 +12,13 @@ from shardwright.adapters.clock import RealClock
 from shardwright.adapters.resp import RespTransport
 from shardwright.engines import Role
 from shardwright.engines.acl_roles import acl_rules
+from shardwright.members.run_context import RunContext
+from shardwright.members.security.control.password_rotation import Rotation
 from shardwright.model.login import Login
 from shardwright.model.progress import Progress, no_progress
 from shardwright.model.report import Report
 from shardwright.model.secret import Secret
 from shardwright.modes.cluster.control.run import form_and_verify
-from shardwright.modes.run_context import RunContext
-from shardwright.modes.security.control.password_rotation import Rotation
 from shardwright.spec.model import Security, UserSpec
 
 FIRST, ADMIN, REPL, SHOP, NEW = "the first pässword", 'admin\'s "own"', "repl #1 \\", "shop {{word}}", "n€w"

@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
+from shardwright.members.replication.shard_copy import ShardCopy
 from shardwright.model.seat import Seat
 from shardwright.model.slots import SlotSet
-from shardwright.modes.replication.shard_copy import ShardCopy
 from shardwright.modes.sentinel.state import ServerView
 from shardwright.server.load import ServerLoad
 

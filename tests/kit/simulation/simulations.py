@@ -10,10 +10,10 @@ from tests.kit.fake_cluster.transport import FakeTransport, Killed
 from tests.kit.simulation.strategies import Fault, Network
 
 from shardwright.errors import ShardwrightError
+from shardwright.members.run_context import RunContext
 from shardwright.model.plan import Phase, PhaseKind
 from shardwright.modes.cluster.control.converge import Outcome, converge
 from shardwright.modes.cluster.topology import Topology
-from shardwright.modes.run_context import RunContext
 
 VERSIONS = {"valkey": "9.1.2", "redis": "7.0.15"}
 CALM = Network(0, (0.0002, 0.002), 0.0)

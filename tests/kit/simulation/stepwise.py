@@ -18,6 +18,7 @@ from tests.kit.fake_cluster.server import FakeServer
 from tests.kit.fake_cluster.session import Session
 from tests.kit.fake_cluster.supervisor import FakeSupervisor
 
+from shardwright.members.run_context import RunContext
 from shardwright.model.plan import AddSlots, Failover, Phase, Restart, Step, Until
 from shardwright.model.seat import Seat
 from shardwright.model.slot_steps import FinishSlot, MigrateSlots
@@ -28,7 +29,6 @@ from shardwright.modes.cluster.control.phases.apply import PhaseSender
 from shardwright.modes.cluster.control.phases.refused_steps import may_retry
 from shardwright.modes.cluster.state import ClusterState
 from shardwright.modes.cluster.topology import Topology
-from shardwright.modes.run_context import RunContext
 
 MOMENT = 0.01
 """Seconds until all servers know about a change."""

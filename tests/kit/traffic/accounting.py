@@ -1,6 +1,6 @@
 """Clients for write accounting in tests: one for a `FakeCluster`, one for real servers over any transport.
 
-The base of `Writer` and its `Account` are in `modes.drills.control.write_accounting`, because drills use them, too.
+The base of `Writer` and its `Account` are in `members.drills.control.write_accounting`, because drills use them, too.
 """
 
 from __future__ import annotations
@@ -12,12 +12,12 @@ from tests.kit.fake_cluster.commands import execute
 from tests.kit.fake_cluster.replies import Later
 from tests.kit.fake_cluster.session import Session
 
+from shardwright.members.drills.control import write_accounting
+from shardwright.members.drills.control.write_accounting import Account, Client, Indeterminate, Refused
 from shardwright.model.endpoint import Endpoint
 from shardwright.model.seat import Seat
 from shardwright.model.slots import slot_of
 from shardwright.model.wire import Command, Reply, ReplyError, Silence
-from shardwright.modes.drills.control import write_accounting
-from shardwright.modes.drills.control.write_accounting import Account, Client, Indeterminate, Refused
 from shardwright.ports import Transport
 
 __all__ = ["Account", "Client", "FakeClient", "Indeterminate", "Refused", "TransportClient", "Writer"]

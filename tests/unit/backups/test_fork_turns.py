@@ -9,9 +9,9 @@ import pytest
 from shardwright.adapters.stoppable_clock import Stopped
 from shardwright.backups.control.fork_turns import TURN_SECONDS, ForkTurns
 from shardwright.backups.sources import Fork
+from shardwright.members.run_context import RunContext
 from shardwright.model.seat import Seat
 from shardwright.model.wire import Silence
-from shardwright.modes.run_context import RunContext
 from shardwright.server.fork_memory import Limit, MemoryRoom
 
 A, B, C, ELSEWHERE = Seat("a", "one"), Seat("b", "one"), Seat("c", "one"), Seat("d", "two")

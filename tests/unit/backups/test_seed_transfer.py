@@ -22,9 +22,9 @@ from shardwright.backups.control import file_parts
 from shardwright.backups.control.set_reader import open_set
 from shardwright.backups.manifest import to_json
 from shardwright.errors import ShardwrightError
+from shardwright.members.run_context import RunContext
 from shardwright.model.backup import BackupSet, ShardSnapshot, SnapshotCounts
 from shardwright.model.slots import SlotSet
-from shardwright.modes.run_context import RunContext
 from shardwright.platforms.hosts.control import shared_backup
 from shardwright.platforms.hosts.control.host_access import HostAccess, HostInspection
 from shardwright.platforms.hosts.control.seed_files import HostSeedFiles

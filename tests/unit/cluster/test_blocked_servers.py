@@ -6,13 +6,13 @@ import pytest
 
 from shardwright.adapters.clock import RealClock
 from shardwright.errors import ServersSilent
+from shardwright.members.applied_phases import PhaseRecord
+from shardwright.members.phase_frame import PhaseFrame
+from shardwright.members.security.control.tls_change import TlsChange
 from shardwright.model.endpoint import Endpoint
 from shardwright.model.progress import no_progress
 from shardwright.model.seat import Seat
 from shardwright.model.wire import ReplyError, Silence
-from shardwright.modes.applied_phases import PhaseRecord
-from shardwright.modes.phase_frame import PhaseFrame
-from shardwright.modes.security.control.tls_change import TlsChange
 from shardwright.ports import no_lock
 
 PRIMARY, REPLICA = Seat("a:7000", "a"), Seat("a:7001", "a")

@@ -6,10 +6,10 @@ import pytest
 from tests.kit.waiting import wait_for
 
 from shardwright.adapters.clock import RealClock
+from shardwright.members.replication.control.compare_keys import ComparisonError, KeyComparison
+from shardwright.members.replication.control.compare_replicas import compare_shards
 from shardwright.model.progress import PhaseProgress
 from shardwright.model.seat import Seat
-from shardwright.modes.replication.control.compare_keys import ComparisonError, KeyComparison
-from shardwright.modes.replication.control.compare_replicas import compare_shards
 
 
 def comparisons(*primaries):

@@ -7,11 +7,11 @@ from dataclasses import replace
 from tests.kit.fake_cluster.cluster import FakeCluster
 from tests.kit.simulation.strategies import topology
 
+from shardwright.members.run_context import RunContext
 from shardwright.model.report import Severity
 from shardwright.modes.cluster.control.converge import converge
 from shardwright.modes.cluster.control.observation.observe import read_state
 from shardwright.modes.cluster.verify import verify
-from shardwright.modes.run_context import RunContext
 from shardwright.report.status_text import status_text
 
 

@@ -7,12 +7,12 @@ import hashlib
 import pytest
 
 from shardwright.errors import ObservationError
+from shardwright.members.security.password_findings import previous_findings, retired_findings, standing_findings
+from shardwright.members.security.password_phases import admit_phase, retire_phase, use_phase
 from shardwright.model.auth_state import AuthState, Credential
 from shardwright.model.seat import Seat
 from shardwright.model.secret import Secret
 from shardwright.model.wire import Command, Reply, ReplyError
-from shardwright.modes.security.password_findings import previous_findings, retired_findings, standing_findings
-from shardwright.modes.security.password_phases import admit_phase, retire_phase, use_phase
 from shardwright.server.logins import admit_commands, passwords, retire_commands, standing, use_commands, valid
 from shardwright.spec.model import Security
 

@@ -8,6 +8,7 @@ import pytest
 from tests.kit.fake_cluster.cluster import FakeCluster
 from tests.kit.simulation.strategies import topology
 
+from shardwright.members.run_context import RunContext
 from shardwright.model.endpoint import NodeId
 from shardwright.model.plan import Configure, Failover, Forget, Phase, Plan, Replicate, Until
 from shardwright.model.price import Price
@@ -21,7 +22,6 @@ from shardwright.modes.cluster.plan import plan
 from shardwright.modes.cluster.prices import Weight, price
 from shardwright.modes.cluster.state import ClusterState
 from shardwright.modes.cluster.topology import Topology
-from shardwright.modes.run_context import RunContext
 from shardwright.report.plan_text import plan_json, plan_text
 
 

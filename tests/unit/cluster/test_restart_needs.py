@@ -8,17 +8,17 @@ import pytest
 from tests.unit.cluster.captured import state_of, topology
 
 from shardwright.errors import PlanError
-from shardwright.model.start_state import StartState
-from shardwright.modes.cluster.observation import NodeView
-from shardwright.modes.cluster.state import ClusterState
-from shardwright.modes.cluster.topology import Topology
-from shardwright.modes.settings.restart_needs import (
+from shardwright.members.settings.restart_needs import (
     dropped_settings,
     reasons_by_host,
     reasons_by_view,
     refuse_upgrade_path,
     settings_to_read,
 )
+from shardwright.model.start_state import StartState
+from shardwright.modes.cluster.observation import NodeView
+from shardwright.modes.cluster.state import ClusterState
+from shardwright.modes.cluster.topology import Topology
 from shardwright.server.start_lines import start_lines
 
 FILE = """\

@@ -8,11 +8,11 @@ from pathlib import Path
 import pytest
 from tests.kit.projects.certificates import Authority
 
+from shardwright.members.security.served_certificates import findings, load_phases, outdated
 from shardwright.model.certificates import Certificates, Leaf
 from shardwright.model.report import Severity
 from shardwright.model.seat import Seat
 from shardwright.model.secret import Secret
-from shardwright.modes.security.served_certificates import findings, load_phases, outdated
 from shardwright.server.certificates import current_time, new_ca, new_leaf
 
 NOW = current_time()

@@ -7,12 +7,12 @@ from dataclasses import replace
 from tests.kit.fake_cluster.cluster import FakeCluster
 from tests.kit.simulation.strategies import topology
 
+from shardwright.members.run_context import RunContext
 from shardwright.model.plan import Until
 from shardwright.modes.cluster.control.converge import converge
 from shardwright.modes.cluster.control.observation.observe import read_fitted_state
 from shardwright.modes.cluster.plan import plan
 from shardwright.modes.cluster.state import ClusterState
-from shardwright.modes.run_context import RunContext
 
 
 def test_a_setting_that_cost_a_replica_its_link_is_tried_again_before_others_get_it() -> None:

@@ -7,6 +7,7 @@ from collections.abc import Mapping, Sequence
 from tests.kit.fake_cluster.clock import VirtualClock
 
 from shardwright.errors import ObservationError
+from shardwright.members.run_context import RunContext
 from shardwright.model.endpoint import Endpoint, NodeId
 from shardwright.model.plan import Meet, Phase, Until
 from shardwright.model.seat import Seat
@@ -15,7 +16,6 @@ from shardwright.model.slots import SlotSet
 from shardwright.modes.cluster.control.phases.apply import PhaseSender
 from shardwright.modes.cluster.merge_views import merge_views
 from shardwright.modes.cluster.observation import Observation
-from shardwright.modes.run_context import RunContext
 from shardwright.ports import Answer, Command
 
 ONE, OTHER, LOST = (Seat(f"pod-{n}", f"node-{n}") for n in range(3))

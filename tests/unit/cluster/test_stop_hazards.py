@@ -4,9 +4,7 @@ from dataclasses import replace
 
 import pytest
 
-from shardwright.model.seat import Seat
-from shardwright.model.wire import Silence
-from shardwright.modes.replication.stop_hazards import (
+from shardwright.members.replication.stop_hazards import (
     CopyState,
     copy_state,
     last_copy_hazards,
@@ -14,6 +12,8 @@ from shardwright.modes.replication.stop_hazards import (
     removal_hazards,
     stop_hazards,
 )
+from shardwright.model.seat import Seat
+from shardwright.model.wire import Silence
 
 A, B = Seat("a:6379", "a"), Seat("b:6379", "b")
 PRIMARY = {"role": "master", "aof_enabled": "0", "db0": "keys=2,expires=0,avg_ttl=0", "db3": "keys=5,expires=1"}

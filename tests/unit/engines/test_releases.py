@@ -10,8 +10,8 @@ from tests.kit.simulation.strategies import topology
 
 from shardwright.engines import Version, is_known_series, newest_advisory
 from shardwright.engines.releases import PRODUCTS, release_data, released
+from shardwright.members.run_context import RunContext
 from shardwright.modes.cluster.control.run import form_and_verify
-from shardwright.modes.run_context import RunContext
 from shardwright.spec.load import loads
 
 

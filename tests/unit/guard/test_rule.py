@@ -15,9 +15,9 @@ from pathlib import Path
 import pytest
 from tests.kit.projects.environments import ROOT
 
+from shardwright.members.replication.recovery import recover
+from shardwright.members.replication.survey import Member, ShardSurvey
 from shardwright.model.disk import Position
-from shardwright.modes.replication.recovery import recover
-from shardwright.modes.replication.survey import Member, ShardSurvey
 
 PARTS = ROOT / "templates/sh/guard"
 RULE = (PARTS / "rule.sh").read_text() + (PARTS / "sentinel_rule.sh").read_text()

@@ -18,10 +18,10 @@ from shardwright.app.reconcile.node_watch import NodeWatch
 from shardwright.app.request import Request
 from shardwright.app.session import Session
 from shardwright.errors import ShardwrightError
+from shardwright.members.replication.recovery import recover
+from shardwright.members.replication.survey import Absence, Member, ShardSurvey
 from shardwright.model.disk import Position, Start
 from shardwright.model.run import Command
-from shardwright.modes.replication.recovery import recover
-from shardwright.modes.replication.survey import Absence, Member, ShardSurvey
 from shardwright.platforms.kubernetes.control.client.api import Api
 from shardwright.platforms.kubernetes.control.failures.lost_nodes import lost_members
 from shardwright.platforms.kubernetes.control.platform import KubernetesPlatform

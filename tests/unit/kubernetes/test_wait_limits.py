@@ -10,13 +10,13 @@ from tests.kit.fake_cluster.clock import VirtualClock
 
 from shardwright.app.kubernetes.disks import Volumes
 from shardwright.errors import ApplyError, PlanError
+from shardwright.members.replication.recovery_phases import Consents, Survey
+from shardwright.members.replication.recovery_plan import plan_recovery
+from shardwright.members.replication.survey import ShardSurvey, member_at
 from shardwright.model.disk import Disk, Position
 from shardwright.model.progress import no_progress
 from shardwright.model.seat import Seat
 from shardwright.model.wire import Silence
-from shardwright.modes.replication.recovery_phases import Consents, Survey
-from shardwright.modes.replication.recovery_plan import plan_recovery
-from shardwright.modes.replication.survey import ShardSurvey, member_at
 from shardwright.platforms.kubernetes.control.pods.readiness import Readiness
 from shardwright.platforms.kubernetes.control.pods.watch_pods import FirstStarts, PodWait, read_pods
 from shardwright.platforms.kubernetes.control.rollout.try_modules import _await_result

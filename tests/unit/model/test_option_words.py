@@ -6,6 +6,7 @@ import pytest
 
 from shardwright.errors import PlanError
 from shardwright.frontends.ansible.results import failed
+from shardwright.members.replication.silence_remedies import refusal_hint
 from shardwright.model.consent import missing_consent
 from shardwright.model.option_words import (
     ENVIRONMENT,
@@ -18,7 +19,6 @@ from shardwright.model.option_words import (
 from shardwright.model.plan import Hazard
 from shardwright.model.seat import Seat
 from shardwright.model.wire import Silence
-from shardwright.modes.replication.silence_remedies import refusal_hint
 
 
 def refused() -> PlanError:

@@ -7,9 +7,9 @@ from dataclasses import replace
 import pytest
 from tests.kit.simulation.observed_copies import HIGH, LOW, OFFSET, copy, primary
 
+from shardwright.members.replication.key_watch import KeyWatch
 from shardwright.model.plan import Hazard
 from shardwright.model.seat import Seat
-from shardwright.modes.replication.key_watch import KeyWatch
 
 HELD = {"repl-diskless-sync-delay": "2147483647"}
 

@@ -3,7 +3,7 @@
 import pytest
 from tests.unit.sentinel.deployments import wanted
 
-from shardwright.modes.settings.leftovers import leftovers
+from shardwright.members.settings.leftovers import leftovers
 
 PINGS = "repl-ping-replica-period"
 

@@ -8,10 +8,10 @@ import pytest
 from tests.unit.sentinel.deployments import A, B, C, but, formed, server, wanted
 
 from shardwright.errors import PlanError
+from shardwright.members.replication.maintenance import Group, Member, next_host, require_stranded_first
 from shardwright.model.option_words import for_pods
 from shardwright.model.plan import Failover, Restart
 from shardwright.model.seat import Seat
-from shardwright.modes.replication.maintenance import Group, Member, next_host, require_stranded_first
 from shardwright.modes.sentinel.plan import plan
 from shardwright.modes.sentinel.prices import price
 from shardwright.modes.sentinel.state import State

@@ -8,14 +8,14 @@ from tests.kit.fake_cluster.clock import VirtualClock
 from tests.unit.sentinel.deployments import A, B, C, but, formed, wanted
 
 from shardwright.errors import PlanError
+from shardwright.members.settings.control.shrink_files import await_fitting_data
+from shardwright.members.settings.resize import resize_of
 from shardwright.model.plan import Configure, Restart
 from shardwright.model.progress import no_progress
 from shardwright.model.resize import Resize
 from shardwright.model.start_state import StartState
 from shardwright.modes.sentinel.control.read_restart_needs import RestartNeeds
 from shardwright.modes.sentinel.plan import plan
-from shardwright.modes.settings.control.shrink_files import await_fitting_data
-from shardwright.modes.settings.resize import resize_of
 
 MIB = 2**20
 GROWS = StartState(0, lines={"maxmemory": "153mb"}, reason="old pod", oversized=frozenset({"maxmemory"}))

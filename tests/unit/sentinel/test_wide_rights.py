@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 from tests.unit.sentinel.deployments import SPEC
 
-from shardwright.modes.security.wide_rights import function_writers, hello_publishers
+from shardwright.members.security.wide_rights import function_writers, hello_publishers
 from shardwright.spec.load import loads
 
 HELLO, FUNCTIONS = "user-steers-sentinels", "user-changes-functions"

@@ -9,13 +9,13 @@ import pytest
 
 from shardwright.app.reconcile.ending import ending_of
 from shardwright.app.reconcile.unattended import Deployed
+from shardwright.members.causes.control.read_symptoms import read_symptoms, with_pauses
+from shardwright.members.causes.rules import causes, explained
+from shardwright.members.causes.symptoms import Delay, Symptoms, client_words
+from shardwright.members.replication.primary_findings import primary_findings
 from shardwright.model.report import Finding, Report, Severity
 from shardwright.model.seat import Seat
 from shardwright.model.wire import Silence
-from shardwright.modes.causes.control.read_symptoms import read_symptoms, with_pauses
-from shardwright.modes.causes.rules import causes, explained
-from shardwright.modes.causes.symptoms import Delay, Symptoms, client_words
-from shardwright.modes.replication.primary_findings import primary_findings
 from shardwright.server.load import ServerLoad
 
 SEAT, NOW, MIB = Seat("a:6379", "a"), 1_800_000_000, 1 << 20

@@ -6,7 +6,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from shardwright.modes.replication.positions import Order, compare
+from shardwright.members.replication.positions import Order, compare
 from shardwright.server.disk_facts import parse_disk
 
 NOW = 1_800_000_000

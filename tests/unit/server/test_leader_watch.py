@@ -4,13 +4,13 @@ from __future__ import annotations
 
 from types import SimpleNamespace
 
+from shardwright.members.replication.leader_watch import LeaderWatch
+from shardwright.members.replication.recovery import recover
+from shardwright.members.replication.shard_copy import ShardCopy
+from shardwright.members.replication.survey import Member, ShardSurvey
 from shardwright.model.disk import Position
 from shardwright.model.seat import Seat
 from shardwright.model.slots import ALL_SLOTS
-from shardwright.modes.replication.leader_watch import LeaderWatch
-from shardwright.modes.replication.recovery import recover
-from shardwright.modes.replication.shard_copy import ShardCopy
-from shardwright.modes.replication.survey import Member, ShardSurvey
 from shardwright.server.load import ServerLoad
 
 INTACT, STALE = Seat("a:6379", "a"), Seat("b:6379", "b")

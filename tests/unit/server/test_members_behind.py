@@ -4,11 +4,11 @@ from hashlib import sha256
 
 import pytest
 
+from shardwright.members.replication.survey import Member, ShardSurvey
+from shardwright.members.security.behind import can_do_without, missed_retirements, with_older_logins
 from shardwright.model.seat import Seat
 from shardwright.model.secret import Secret
 from shardwright.model.slots import ALL_SLOTS, SlotSet
-from shardwright.modes.replication.survey import Member, ShardSurvey
-from shardwright.modes.security.behind import can_do_without, missed_retirements, with_older_logins
 from shardwright.server.accounts import users_of
 from shardwright.spec.model import Security
 

@@ -13,13 +13,13 @@ import pytest
 
 from shardwright.app.data_safety import recovery
 from shardwright.errors import ApplyError, ObservationError, PlanError, ServersSilent, ShardwrightError
+from shardwright.members.replication import recovery_phases as phases
+from shardwright.members.replication.recovery_phases import Consents, Survey
+from shardwright.members.replication.recovery_plan import plan_recovery
+from shardwright.members.replication.survey import Member, ShardSurvey
 from shardwright.model.disk import Position, Start
 from shardwright.model.seat import Seat
 from shardwright.model.slots import ALL_SLOTS, SlotSet
-from shardwright.modes.replication import recovery_phases as phases
-from shardwright.modes.replication.recovery_phases import Consents, Survey
-from shardwright.modes.replication.recovery_plan import plan_recovery
-from shardwright.modes.replication.survey import Member, ShardSurvey
 
 NEW = Position(2000, 2000, history="h", offset=2000)
 OLD = Position(1000, 1000, history="h", offset=1000)

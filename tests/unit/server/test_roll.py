@@ -7,11 +7,11 @@ from types import SimpleNamespace
 
 import pytest
 
+from shardwright.members.replication.downtime import LEAVE_RUNNING, hazards_without_successor
+from shardwright.members.replication.hand_over import Candidate, hand_over_before_kill, successor
+from shardwright.members.replication.roll import RollingShard, roll
 from shardwright.model.plan import Failover
 from shardwright.model.seat import Seat
-from shardwright.modes.replication.downtime import LEAVE_RUNNING, hazards_without_successor
-from shardwright.modes.replication.hand_over import Candidate, hand_over_before_kill, successor
-from shardwright.modes.replication.roll import RollingShard, roll
 
 A1, A2, B1, B2, C1, C2 = (Seat(f"{host}:{port}", host, host) for host in "abc" for port in (1, 2))
 

@@ -5,10 +5,10 @@ from types import SimpleNamespace
 
 import pytest
 
+from shardwright.members.replication.control.copy_buffers import buffer_hazards
+from shardwright.members.settings.due_defaults import due_defaults
 from shardwright.model.seat import Seat
 from shardwright.model.start_state import StartState
-from shardwright.modes.replication.control.copy_buffers import buffer_hazards
-from shardwright.modes.settings.due_defaults import due_defaults
 from shardwright.server.load import ServerLoad
 from shardwright.server.sized_defaults import sized_defaults
 from shardwright.spec.model import ClusterSpec, EngineChoice, Product

@@ -21,12 +21,12 @@ from shardwright.app.adopt.whole_spec import on_hosts
 from shardwright.app.environment import Environment
 from shardwright.app.session import Session
 from shardwright.errors import PlanError, SpecError
+from shardwright.members.run_context import RunContext
 from shardwright.model.plan import Plan
 from shardwright.model.seat import Seat
 from shardwright.model.secret import Secret
 from shardwright.model.slot_steps import MigrateSlots
 from shardwright.modes.cluster.observation import Observation
-from shardwright.modes.run_context import RunContext
 from shardwright.modes.sentinel.state import SentinelView, ServerView, State, Watch
 from shardwright.server.accounts import users_of
 from shardwright.spec.load import loads

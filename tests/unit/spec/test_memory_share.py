@@ -9,8 +9,8 @@ from tests.kit.fake_cluster.cluster import FakeCluster
 
 from shardwright.app.environment import topology_of
 from shardwright.errors import SpecError
+from shardwright.members.run_context import RunContext
 from shardwright.modes.cluster.control.converge import converge
-from shardwright.modes.run_context import RunContext
 from shardwright.spec.load import loads
 from shardwright.spec.memory_room import host_memory
 

@@ -17,6 +17,7 @@ from ipaddress import ip_address
 from shardwright.app.environment import topology_of
 from shardwright.engines import Version
 from shardwright.errors import merged
+from shardwright.members.settings.adopt_settings import AdoptedSettings, adopted_settings
 from shardwright.model.loss import Loss
 from shardwright.model.option_words import ENVIRONMENT
 from shardwright.model.report import Finding, Severity
@@ -29,7 +30,6 @@ from shardwright.modes.cluster.observation import Observation
 from shardwright.modes.cluster.placement import OWN_DEFAULTS
 from shardwright.modes.cluster.plan.reshard import TOLERANCE
 from shardwright.modes.cluster.state import ClusterState, NodeState
-from shardwright.modes.settings.adopt_settings import AdoptedSettings, adopted_settings
 from shardwright.platforms.hosts.seats import endpoints_of
 from shardwright.server.running_settings import ServerFacts
 from shardwright.spec.model import ClusterSpec, Domain, EngineChoice, HostSpec, Product, Security

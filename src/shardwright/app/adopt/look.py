@@ -13,6 +13,7 @@ from shardwright.adapters.undeclared_seats import AnnouncedAddresses
 from shardwright.app.adopt.adopted_spec import AdoptedSpec, adopted_spec
 from shardwright.app.adopt.details import Details, read_details, read_sentinel_users
 from shardwright.app.adopt.sentinels import not_single, sentinel_spec
+from shardwright.members.replication.observed_server import ObservedServer
 from shardwright.model.auth_state import DEFAULT
 from shardwright.model.endpoint import Endpoint
 from shardwright.model.login import Login
@@ -20,7 +21,6 @@ from shardwright.model.seat import Seat
 from shardwright.model.wire import Command, Silence
 from shardwright.modes.cluster.adopt_refusals import spares_of
 from shardwright.modes.cluster.control.observation.discover import discover
-from shardwright.modes.replication.observed_server import ObservedServer
 from shardwright.modes.sentinel.control.discover import discover as discover_sentinels
 from shardwright.ports import Answer
 from shardwright.server.accounts import User

@@ -11,11 +11,11 @@ from dataclasses import dataclass
 
 from shardwright.app.adopt.details import Details
 from shardwright.engines.known_modules import BUILT_IN
+from shardwright.members.replication.observed_server import ObservedServer
 from shardwright.model.loss import Loss
 from shardwright.model.seat import Seat
 from shardwright.model.server_modules import Module, ModuleState
 from shardwright.model.wording import listed
-from shardwright.modes.replication.observed_server import ObservedServer
 from shardwright.server.modules import is_module_setting
 
 _PREFIXES = {"bf": ("bf-", "cf-"), "timeseries": ("ts-",)}

@@ -13,6 +13,7 @@ from ipaddress import ip_address
 
 from shardwright.app.adopt.adopted_spec import AdoptedSpec, access_findings, adopted_engine
 from shardwright.errors import PlanError
+from shardwright.members.settings.adopt_settings import adopted_settings, port_refusals
 from shardwright.model.endpoint import host_port
 from shardwright.model.loss import Loss
 from shardwright.model.report import Finding, Severity
@@ -20,7 +21,6 @@ from shardwright.model.secret import Secret
 from shardwright.model.wording import listed
 from shardwright.modes.sentinel.state import State
 from shardwright.modes.sentinel.topology import OWN_DEFAULTS
-from shardwright.modes.settings.adopt_settings import adopted_settings, port_refusals
 from shardwright.server.replies import printable
 from shardwright.spec.checks.addresses import PLACEHOLDERS
 from shardwright.spec.checks.sentinel import PORT_DISTANCE

@@ -28,11 +28,11 @@ from shardwright.backups.control.set_writer import SetWriter
 from shardwright.backups.control.snapshot_server import available_memory
 from shardwright.backups.sources import Fork
 from shardwright.errors import ShardwrightError
+from shardwright.members.replication.control.bandwidth import BandwidthLimit
+from shardwright.members.run_context import RunContext
 from shardwright.model.backup import CopyShard, ShardSnapshot
 from shardwright.model.seat import Seat
 from shardwright.model.shard_state import ShardState
-from shardwright.modes.replication.control.bandwidth import BandwidthLimit
-from shardwright.modes.run_context import RunContext
 from shardwright.parallel import run_parallel
 from shardwright.ports import Clock
 from shardwright.waiting import Wait

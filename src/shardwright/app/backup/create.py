@@ -22,11 +22,11 @@ from shardwright.app.session import Session
 from shardwright.backups.control.remote_stores import remote_store
 from shardwright.backups.retention import lack_of
 from shardwright.errors import PlanError, ShardwrightError
+from shardwright.members.run_context import RunContext
 from shardwright.model.backup import BackupSet, CopyShard, SnapshotCheck
 from shardwright.model.backup_place import Place, Remote, read_remote
 from shardwright.model.plan import Phase, Plan
 from shardwright.model.progress import PhaseProgress
-from shardwright.modes.run_context import RunContext
 
 _SNAPSHOTS = "copy the shards"
 

@@ -14,13 +14,13 @@ from shardwright.app.session import Session
 from shardwright.backups.control.ask_servers import ask
 from shardwright.backups.sources import Fork, fork_in_pod, fork_on_host
 from shardwright.errors import ShardwrightError
+from shardwright.members.replication.control.compare_replicas import differing_replicas
+from shardwright.members.replication.recopy import recopy_hint
+from shardwright.members.run_context import RunContext
 from shardwright.model.option_words import ENVIRONMENT
 from shardwright.model.seat import Seat
 from shardwright.model.shard_state import ShardState
 from shardwright.model.slots import slot_of
-from shardwright.modes.replication.control.compare_replicas import differing_replicas
-from shardwright.modes.replication.recopy import recopy_hint
-from shardwright.modes.run_context import RunContext
 from shardwright.ports import Transport
 from shardwright.server.commands import RESTORING
 from shardwright.server.load import ServerLoad

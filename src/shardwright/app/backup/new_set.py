@@ -41,6 +41,7 @@ from shardwright.backups.sources import Fork, copy_step, still_valid
 from shardwright.engines import Version
 from shardwright.errors import ApplyError, PlanError
 from shardwright.imports.mark import READ_MARK, mark_in
+from shardwright.members.run_context import RunContext
 from shardwright.model.backup import BackupSet, CopyShard, ShardSnapshot, SnapshotCheck
 from shardwright.model.backup_place import PARTIAL, TIME_FORMAT, Place, Remote
 from shardwright.model.option_words import ENVIRONMENT
@@ -48,7 +49,6 @@ from shardwright.model.progress import reporting
 from shardwright.model.report import Finding, Severity
 from shardwright.model.seat import Seat
 from shardwright.model.shard_state import ShardState
-from shardwright.modes.run_context import RunContext
 from shardwright.ports import Clock, Transport
 from shardwright.server.function_libraries import hashes
 from shardwright.server.replies import product_of, text_of

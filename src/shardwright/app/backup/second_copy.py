@@ -17,10 +17,10 @@ from shardwright.backups.control.backup_directory import checksum
 from shardwright.backups.control.remote_stores import LOCK_SECONDS, copy_commands, remote_store, unlock_command
 from shardwright.backups.manifest import MANIFEST, SIGNATURE
 from shardwright.errors import PlanError
+from shardwright.members.replication.control.bandwidth import BandwidthLimit
+from shardwright.members.run_context import RunContext
 from shardwright.model.backup import BackupSet
 from shardwright.model.backup_place import read_remote, secrets_in
-from shardwright.modes.replication.control.bandwidth import BandwidthLimit
-from shardwright.modes.run_context import RunContext
 from shardwright.platforms.hosts.control.send_set import archive, send_set
 from shardwright.spec.model import ClusterSpec, HostSpec
 

@@ -42,6 +42,7 @@ from shardwright.backups.control.snapshot_keys import Batch, read_batches
 from shardwright.backups.control.snapshot_server import SEAT, available_memory
 from shardwright.backups.control.throw_away_cluster import ADDRESS, reserved_ports, throw_away_servers
 from shardwright.backups.restore_hazards import drill_hazards
+from shardwright.members.run_context import RunContext
 from shardwright.model.backup import BackupSet, RestoredKeys, ShardSnapshot
 from shardwright.model.backup_place import Place
 from shardwright.model.consent import missing_consent
@@ -52,7 +53,6 @@ from shardwright.model.secret import Secret
 from shardwright.model.shard_state import ShardState
 from shardwright.model.wording import count, duration
 from shardwright.modes.cluster.control.observation.databases import DatabaseTransport
-from shardwright.modes.run_context import RunContext
 from shardwright.platforms.hosts.platform import HostsPlatform
 from shardwright.ports import Transport
 from shardwright.server.commands import FLUSH_ALL

@@ -13,14 +13,14 @@ from contextlib import suppress
 
 from shardwright.app.session import Session
 from shardwright.errors import ShardwrightError
+from shardwright.members.replication.positions import SAME_WRITES
+from shardwright.members.replication.recovery import was_missed
+from shardwright.members.replication.survey import Member, ShardSurvey
 from shardwright.model.disk import Disk, Position
 from shardwright.model.kept_set import KeptSet
 from shardwright.model.option_words import ENVIRONMENT
 from shardwright.model.report import Finding, Severity
 from shardwright.model.seat import Seat
-from shardwright.modes.replication.positions import SAME_WRITES
-from shardwright.modes.replication.recovery import was_missed
-from shardwright.modes.replication.survey import Member, ShardSurvey
 from shardwright.platforms.hosts.platform import HostsPlatform
 from shardwright.platforms.survey_script import DiskVerb
 from shardwright.spec.model import Mode

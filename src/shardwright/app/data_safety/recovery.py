@@ -15,14 +15,8 @@ from shardwright.app.data_safety.recovery_steps import Notes, carry_out, shown
 from shardwright.app.data_safety.restore_hints import hints_of
 from shardwright.app.session import Session
 from shardwright.errors import ObservationError, ServersSilent, ShardwrightError
-from shardwright.model.consent import asks_for, missing_consent
-from shardwright.model.disk import Disk
-from shardwright.model.hazard_kind import HazardKind
-from shardwright.model.plan import Plan
-from shardwright.model.seat import Seat
-from shardwright.model.slots import ALL_SLOTS
-from shardwright.modes.replication.recovery import Recovery
-from shardwright.modes.replication.recovery_phases import (
+from shardwright.members.replication.recovery import Recovery
+from shardwright.members.replication.recovery_phases import (
     Consents,
     Promotion,
     RecoveryPlan,
@@ -31,8 +25,14 @@ from shardwright.modes.replication.recovery_phases import (
     StartLeaders,
     Survey,
 )
-from shardwright.modes.replication.recovery_plan import SHARD_DOWN, plan_recovery
-from shardwright.modes.replication.survey import ShardSurvey
+from shardwright.members.replication.recovery_plan import SHARD_DOWN, plan_recovery
+from shardwright.members.replication.survey import ShardSurvey
+from shardwright.model.consent import asks_for, missing_consent
+from shardwright.model.disk import Disk
+from shardwright.model.hazard_kind import HazardKind
+from shardwright.model.plan import Plan
+from shardwright.model.seat import Seat
+from shardwright.model.slots import ALL_SLOTS
 from shardwright.spec.model import Mode
 
 _MEMBER_DOWN = frozenset(

@@ -7,15 +7,11 @@ from contextlib import contextmanager
 from typing import assert_never
 
 from shardwright.app.session import Session
-from shardwright.model.plan import Lead, Phase, Promote, Until
-from shardwright.model.progress import reporting
-from shardwright.model.seat import Seat
-from shardwright.model.wording import count, listed
-from shardwright.modes.phase_frame import timed_out
-from shardwright.modes.replication.control.disk_cause import LOOK_CLOSER
-from shardwright.modes.replication.control.last_writes import await_loaded
-from shardwright.modes.replication.control.survey import stopped_servers
-from shardwright.modes.replication.recovery_phases import (
+from shardwright.members.phase_frame import timed_out
+from shardwright.members.replication.control.disk_cause import LOOK_CLOSER
+from shardwright.members.replication.control.last_writes import await_loaded
+from shardwright.members.replication.control.survey import stopped_servers
+from shardwright.members.replication.recovery_phases import (
     AwaitService,
     KeepPrimary,
     MoveAside,
@@ -25,6 +21,10 @@ from shardwright.modes.replication.recovery_phases import (
     StartLeaders,
     TellGuards,
 )
+from shardwright.model.plan import Lead, Phase, Promote, Until
+from shardwright.model.progress import reporting
+from shardwright.model.seat import Seat
+from shardwright.model.wording import count, listed
 from shardwright.platforms.survey_script import DiskVerb
 from shardwright.waiting import Wait
 

@@ -10,6 +10,8 @@ from collections.abc import Collection, Iterator
 from shardwright.app.data_safety.missing_keys import newest_record
 from shardwright.app.session import Session
 from shardwright.errors import ApplyError
+from shardwright.members.replication.control.save_files import await_fsync, rewrite_aofs, save_snapshots
+from shardwright.members.run_context import RunContext
 from shardwright.model.backup import SaveSnapshot
 from shardwright.model.plan import Configure, Failover, Phase, RewriteAof, Until, steps_of
 from shardwright.model.progress import reporting
@@ -20,8 +22,6 @@ from shardwright.model.servers import staying_servers
 from shardwright.model.slot_steps import FinishSlot, MigrateSlots
 from shardwright.model.wording import count
 from shardwright.modes.mode import RunResult
-from shardwright.modes.replication.control.save_files import await_fsync, rewrite_aofs, save_snapshots
-from shardwright.modes.run_context import RunContext
 from shardwright.waiting import STALL_LIMIT
 
 _PHASE = "save to disk"

@@ -18,11 +18,11 @@ from typing import Any
 from shardwright.adapters import run_metadata
 from shardwright.app.environment import Environment
 from shardwright.errors import ApplyError, Problem, SpecError
+from shardwright.members.replication.stale_plan import refuse_foreign_plan
 from shardwright.model.option_words import ENVIRONMENT
 from shardwright.model.plan import Plan
 from shardwright.model.price import Price
 from shardwright.model.saved_plan import SavedPlan, digest
-from shardwright.modes.replication.stale_plan import refuse_foreign_plan
 from shardwright.report.plan_text import SCHEMA, plan_json
 from shardwright.spec.local_files.regular_files import read_regular
 

@@ -8,13 +8,13 @@ from dataclasses import replace
 
 from shardwright.app.session import Session
 from shardwright.errors import ObservationError, ServersSilent, ShardwrightError
+from shardwright.members.replication.control.blocked_servers import refuse_blocked
 from shardwright.model.consent import missing_consent
 from shardwright.model.hazard_kind import HazardKind
 from shardwright.model.option_words import ENVIRONMENT
 from shardwright.model.refusals import collected
 from shardwright.model.seat import Seat
 from shardwright.modes.mode import PlanPreview
-from shardwright.modes.replication.control.blocked_servers import refuse_blocked
 from shardwright.ports import Supervisor
 
 _NOT_STARTED = ("nodes-silent", "pods-missing")

@@ -28,6 +28,10 @@ from shardwright.app.health.proof import prove
 from shardwright.app.preview import Preview, memories_of
 from shardwright.app.session import Session
 from shardwright.errors import PlanError, ServersSilent, ShardwrightError, merged
+from shardwright.members.replication.recovery import Recovery
+from shardwright.members.run_context import RunContext
+from shardwright.members.security.control.password_rotation import Rotation
+from shardwright.members.settings.control.module_data import drop_module_commands
 from shardwright.model.consent import asks_for, missing_consent
 from shardwright.model.hazard_kind import HazardKind
 from shardwright.model.option_words import ENVIRONMENT
@@ -39,10 +43,6 @@ from shardwright.model.saved_plan import SavedPlan
 from shardwright.model.seat import Seat
 from shardwright.model.servers import staying_servers
 from shardwright.modes.mode import PlanPreview
-from shardwright.modes.replication.recovery import Recovery
-from shardwright.modes.run_context import RunContext
-from shardwright.modes.security.control.password_rotation import Rotation
-from shardwright.modes.settings.control.module_data import drop_module_commands
 from shardwright.server.logins import listed_users
 from shardwright.server.pending_settings import BUS_ENCRYPTION, VETTED
 from shardwright.spec.model import Mode

@@ -1,15 +1,15 @@
-"""Adds to a report why servers are slow or full. The rules are in `modes/causes`."""
+"""Adds to a report why servers are slow or full. The rules are in `members/causes`."""
 
 from __future__ import annotations
 
 from dataclasses import replace
 
 from shardwright.app.session import Session
+from shardwright.members.causes.control.read_symptoms import read_symptoms, with_pauses
+from shardwright.members.causes.rules import EXPLAINED, explained, findings_with_causes
+from shardwright.members.causes.symptoms import Symptoms
+from shardwright.members.run_context import RunContext
 from shardwright.model.report import Report
-from shardwright.modes.causes.control.read_symptoms import read_symptoms, with_pauses
-from shardwright.modes.causes.rules import EXPLAINED, explained, findings_with_causes
-from shardwright.modes.causes.symptoms import Symptoms
-from shardwright.modes.run_context import RunContext
 
 
 def with_causes(session: Session, context: RunContext, report: Report, *, pauses: bool = False) -> Report:

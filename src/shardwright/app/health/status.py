@@ -12,9 +12,9 @@ from shardwright.app.health.slow_or_full import with_causes
 from shardwright.app.health.unfinished_runs import with_possible_rebuild, with_unfinished_run_first
 from shardwright.app.session import Session
 from shardwright.errors import ObservationError
+from shardwright.members.replication.down_members import behind_finding
 from shardwright.model.option_words import ENVIRONMENT
 from shardwright.model.report import Finding, Report, Severity
-from shardwright.modes.replication.down_members import behind_finding
 from shardwright.report.causes import causes_first
 
 
@@ -44,7 +44,7 @@ def _look(session: Session) -> Report:
     report = replace(report, findings=(*restoring, *session.platform.findings(), *causes_first(report.findings)))
     if not all(shard.primary is not None and shard.primary.role == "primary" for shard in report.shards):
         from shardwright.app.data_safety.recovery import survey  # only a shard without a primary needs them
-        from shardwright.modes.replication.recovery import copy_findings
+        from shardwright.members.replication.recovery import copy_findings
 
         copies = copy_findings(survey(session, disks=False))
         report = replace(report, findings=(*_waiting_guards(session), *report.findings, *copies))
@@ -60,8 +60,8 @@ def _look(session: Session) -> Report:
 def _waiting_guards(session: Session) -> Iterator[Finding]:
     """Why guards keep their servers down. It logs in only on hosts that are up: they refuse the server's port."""
     from shardwright.app.data_safety.files_aside import look_at_disks  # only a shard without a primary needs them
-    from shardwright.modes.replication.control.survey import stopped_servers
-    from shardwright.modes.replication.survey import NO_SERVER
+    from shardwright.members.replication.control.survey import stopped_servers
+    from shardwright.members.replication.survey import NO_SERVER
 
     with session.context() as context:
         stopped = stopped_servers(session.environment.servers.nodes, context.transport, timeout=1.0)

@@ -5,9 +5,9 @@ from __future__ import annotations
 from dataclasses import replace
 
 from shardwright.app.data_safety.unfinished_restore import locked_out
+from shardwright.members.replication.silence_remedies import START_SERVER
 from shardwright.model.option_words import ENVIRONMENT
 from shardwright.model.report import Report, Severity
-from shardwright.modes.replication.silence_remedies import START_SERVER
 
 _OF_A_REBUILD = (
     *("restore-unfinished", "user-unlike", "users-differ"),

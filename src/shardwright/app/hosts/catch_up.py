@@ -13,14 +13,14 @@ from dataclasses import dataclass, replace
 from shardwright.app.hosts.run_hosts import RunHosts
 from shardwright.app.session import Session
 from shardwright.errors import ApplyError
+from shardwright.members.security.behind import missed_retirements, with_older_logins
+from shardwright.members.security.password_phases import LIMIT
 from shardwright.model.login import Login
 from shardwright.model.placement import PlaceForecast
 from shardwright.model.plan import Phase, Until
 from shardwright.model.seat import Seat
 from shardwright.model.security_steps import LimitUsers
 from shardwright.model.wire import Command, refusal_of
-from shardwright.modes.security.behind import missed_retirements, with_older_logins
-from shardwright.modes.security.password_phases import LIMIT
 from shardwright.platforms.hosts.changes.plan import Change
 from shardwright.platforms.hosts.changes.removal import stop_change
 from shardwright.platforms.hosts.control.host_access import HostInspection

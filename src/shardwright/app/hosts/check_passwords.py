@@ -11,11 +11,11 @@ from collections.abc import Callable, Iterable, Sequence
 from contextlib import closing
 
 from shardwright.errors import ServersSilent, ShardwrightError
+from shardwright.members.replication.silence_remedies import CUT_OFF, refusal_hint
+from shardwright.members.security.control.password_rotation import OpenTransport, Rotation, refused
 from shardwright.model.seat import Seat
 from shardwright.model.servers import Servers
 from shardwright.model.wire import Silence
-from shardwright.modes.replication.silence_remedies import CUT_OFF, refusal_hint
-from shardwright.modes.security.control.password_rotation import OpenTransport, Rotation, refused
 from shardwright.platforms.hosts.blueprint.model import Blueprint, File, Instance
 from shardwright.platforms.hosts.changes.plan import Stage, changes
 from shardwright.platforms.hosts.control.host_access import HostInspection

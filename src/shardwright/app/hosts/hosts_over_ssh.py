@@ -11,10 +11,10 @@ from typing import TYPE_CHECKING, Any
 
 from shardwright.app.environment import Environment
 from shardwright.errors import PlanError
+from shardwright.members.settings.server_configuration import is_loopback
 from shardwright.model.process import server_of
 from shardwright.model.progress import Progress, no_progress
 from shardwright.model.seat import Seat
-from shardwright.modes.settings.server_configuration import is_loopback
 from shardwright.platforms.hosts.control.connections import Connections
 from shardwright.platforms.hosts.control.lock import ClusterLock
 from shardwright.platforms.hosts.control.lock_scope import folder_key

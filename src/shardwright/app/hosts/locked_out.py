@@ -10,10 +10,10 @@ from collections.abc import Collection
 from dataclasses import replace
 
 from shardwright.app.session import Session
+from shardwright.members.replication.key_watch import KeyWatch
+from shardwright.members.security.behind import can_do_without, locks_out
 from shardwright.model.run import Command
 from shardwright.model.seat import Seat
-from shardwright.modes.replication.key_watch import KeyWatch
-from shardwright.modes.security.behind import can_do_without, locks_out
 from shardwright.platforms.hosts.blueprint.model import Instance
 from shardwright.platforms.hosts.changes.power import is_busy
 from shardwright.platforms.hosts.control.host_access import HostInspection

@@ -522,7 +522,7 @@ class HostSite(RunHosts):
                     starts_sentinels = True
         running = check_passwords.running_seats(self.included, self.session.environment.servers)
         if starts_sentinels and running:
-            from shardwright.modes.replication.control.last_writes import end_pause_of_stop  # rarely needed
+            from shardwright.members.replication.control.last_writes import end_pause_of_stop  # rarely needed
 
             with closing(self.session.transport()) as transport:
                 end_pause_of_stop(running, transport)

@@ -11,13 +11,13 @@ from dataclasses import dataclass
 
 from shardwright.app.session import Session
 from shardwright.engines.acl_roles import allowed, grants
+from shardwright.members.security.control.password_rotation import TIMEOUT, Rotation
 from shardwright.model.auth_state import DEFAULT, STRANGER
 from shardwright.model.hazard_kind import HazardKind
 from shardwright.model.plan import Hazard
 from shardwright.model.seat import Seat
 from shardwright.model.wire import Command, Reply, ReplyError, Silence
 from shardwright.model.wording import listed
-from shardwright.modes.security.control.password_rotation import TIMEOUT, Rotation
 from shardwright.server.accounts import User, hash_of, hashes_of, users_of
 from shardwright.server.error_replies import is_unavailable, lacks_right
 from shardwright.server.replies import parse_fields, parse_settings, printable, text_of

@@ -14,10 +14,10 @@ from shardwright.app.session import Session
 from shardwright.errors import PlanError
 from shardwright.imports.control.target import Target
 from shardwright.imports.mark import ImportMark
+from shardwright.members.settings.control.client_limit import read_client_limits, without_client_limits
 from shardwright.model.hazard_kind import HazardKind
 from shardwright.model.plan import Hazard
 from shardwright.model.shard_state import ShardState
-from shardwright.modes.settings.control.client_limit import read_client_limits, without_client_limits
 
 
 @contextmanager

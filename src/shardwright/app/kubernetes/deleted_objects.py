@@ -10,9 +10,9 @@ from typing import Any
 
 from shardwright.app.kubernetes.skipped_pods import TIMEOUT
 from shardwright.app.session import Session
+from shardwright.members.replication.silence_remedies import unreached
 from shardwright.model.seat import Seat
 from shardwright.model.wire import Silence
-from shardwright.modes.replication.silence_remedies import unreached
 from shardwright.platforms.kubernetes.control.platform import KubernetesPlatform, Rollout
 from shardwright.platforms.kubernetes.control.rollout.apply_manifests import ObjectChange
 from shardwright.platforms.kubernetes.control.rollout.outdated_pods import read_templates

@@ -19,13 +19,13 @@ from shardwright.app.kubernetes.respread import Respread
 from shardwright.app.kubernetes.stuck_pods import StuckPods
 from shardwright.app.session import Session
 from shardwright.errors import PlanError
+from shardwright.members.replication.lost_copies import Verdict, judge_loss, judge_retirement
+from shardwright.members.replication.recovery import Recovery
 from shardwright.model.consent import missing_consent
 from shardwright.model.hazard_kind import HazardKind
 from shardwright.model.placement import PlaceForecast
 from shardwright.model.plan import Hazard, Phase, Plan
 from shardwright.model.progress import PhaseProgress
-from shardwright.modes.replication.lost_copies import Verdict, judge_loss, judge_retirement
-from shardwright.modes.replication.recovery import Recovery
 from shardwright.platforms.kubernetes.control.client.api import Object
 from shardwright.platforms.kubernetes.control.failures.displaced import mark_displaced
 from shardwright.platforms.kubernetes.control.failures.lost_nodes import LostMember, fence, missing_fence, release_text

@@ -8,11 +8,11 @@ from dataclasses import dataclass, field
 from shardwright.app.kubernetes.reserved_nodes import reserved_nodes
 from shardwright.app.session import Session
 from shardwright.errors import ApplyError, ObservationError, PlanError
+from shardwright.members.settings.server_configuration import STOP_SECONDS
 from shardwright.model.option_words import ENVIRONMENT
 from shardwright.model.progress import PhaseProgress
 from shardwright.model.seat import Seat
 from shardwright.model.wording import count, listed
-from shardwright.modes.settings.server_configuration import STOP_SECONDS
 from shardwright.platforms.kubernetes.control.platform import KubernetesPlatform
 from shardwright.platforms.kubernetes.control.pods.last_saves import last_saves
 from shardwright.platforms.kubernetes.control.pods.pod_ends import PodEnds

@@ -12,12 +12,12 @@ from contextlib import closing
 from dataclasses import dataclass, replace
 
 from shardwright.app.session import Session
+from shardwright.members.replication.key_watch import KeyWatch
+from shardwright.members.replication.survey import ShardSurvey
 from shardwright.model.hazard_kind import HazardKind
 from shardwright.model.process import beside, seat_name
 from shardwright.model.seat import Seat
 from shardwright.model.wire import Silence
-from shardwright.modes.replication.key_watch import KeyWatch
-from shardwright.modes.replication.survey import ShardSurvey
 from shardwright.platforms.kubernetes.control.client.port_forward import PodStreams
 from shardwright.platforms.kubernetes.control.failures.down_pods import (
     behind_findings,

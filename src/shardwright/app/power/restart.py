@@ -16,6 +16,8 @@ from shardwright.app.options.chosen_seats import choose
 from shardwright.app.preview import Preview
 from shardwright.app.session import Session
 from shardwright.errors import PlanError, ShardwrightError
+from shardwright.members.run_context import RunContext
+from shardwright.members.settings.control.undo_leftovers import undo_steps
 from shardwright.model.consent import missing_consent
 from shardwright.model.option_words import ENVIRONMENT
 from shardwright.model.plan import Configure, Failover, Plan, Restart, Step
@@ -26,8 +28,6 @@ from shardwright.model.sentinel_steps import EndFailover
 from shardwright.model.start_state import StartState
 from shardwright.model.takeover import OldFiles
 from shardwright.model.wording import count, listed
-from shardwright.modes.run_context import RunContext
-from shardwright.modes.settings.control.undo_leftovers import undo_steps
 from shardwright.ports import Supervisor
 from shardwright.server.file_defaults import FILE_DEFAULTS
 from shardwright.spec.model import HOURLY_SAVE

@@ -16,6 +16,11 @@ from shardwright.app.health.proof import prove
 from shardwright.app.job import Job, PlatformStep
 from shardwright.app.session import Session
 from shardwright.app.site import Power
+from shardwright.members.replication.control.last_writes import TIMEOUT, await_loaded, end_pause_of_stop, read_copies
+from shardwright.members.replication.recovery import Recovery
+from shardwright.members.replication.recovery_phases import Promotion
+from shardwright.members.run_context import RunContext
+from shardwright.members.settings.control.undo_leftovers import undo_leftovers
 from shardwright.model.plan import Lead, Phase, Plan, Promote, SetAside, Step
 from shardwright.model.process import seat_name
 from shardwright.model.progress import PhaseProgress
@@ -24,11 +29,6 @@ from shardwright.model.seat import Seat
 from shardwright.model.servers import staying_servers
 from shardwright.model.wire import Silence
 from shardwright.model.wording import listed
-from shardwright.modes.replication.control.last_writes import TIMEOUT, await_loaded, end_pause_of_stop, read_copies
-from shardwright.modes.replication.recovery import Recovery
-from shardwright.modes.replication.recovery_phases import Promotion
-from shardwright.modes.run_context import RunContext
-from shardwright.modes.settings.control.undo_leftovers import undo_leftovers
 from shardwright.server.temporary_settings import STOP_FENCE
 from shardwright.waiting import Wait
 

@@ -20,6 +20,16 @@ from shardwright.app.session import Session
 from shardwright.app.site import Power
 from shardwright.errors import ApplyError, PlanError, ShardwrightError
 from shardwright.interrupts import Interrupt, postponed
+from shardwright.members.replication.control.last_writes import (
+    answering,
+    mark_stopping,
+    read_copies,
+    refuse_writes,
+    writes_paused,
+)
+from shardwright.members.replication.stop_hazards import CopyState, last_copy_hazards, stop_hazards
+from shardwright.members.run_context import RunContext
+from shardwright.members.settings.server_configuration import STOP_SECONDS
 from shardwright.model.hazard_kind import HazardKind
 from shardwright.model.option_words import ENVIRONMENT
 from shardwright.model.plan import Hazard, Phase, Plan
@@ -27,16 +37,6 @@ from shardwright.model.process import seat_name
 from shardwright.model.progress import PhaseProgress
 from shardwright.model.seat import Seat
 from shardwright.model.wording import count, listed
-from shardwright.modes.replication.control.last_writes import (
-    answering,
-    mark_stopping,
-    read_copies,
-    refuse_writes,
-    writes_paused,
-)
-from shardwright.modes.replication.stop_hazards import CopyState, last_copy_hazards, stop_hazards
-from shardwright.modes.run_context import RunContext
-from shardwright.modes.settings.server_configuration import STOP_SECONDS
 
 SIGNAL_LIMIT = 2 * STOP_SECONDS
 """Seconds for which a signal waits: servers may have to save their data, and to load it again."""

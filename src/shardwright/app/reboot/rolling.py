@@ -14,19 +14,13 @@ from shardwright.app.job import HostStep, Job
 from shardwright.app.reboot.resume import Task
 from shardwright.engines import Version
 from shardwright.errors import ApplyError, PlanError
-from shardwright.model.plan import Failover, Hazard, Phase, Plan, Until
-from shardwright.model.progress import PhaseProgress
-from shardwright.model.reboot import BootState, Note, Turn
-from shardwright.model.seat import Seat
-from shardwright.model.start_state import storage_losses
-from shardwright.modes.mode import Maintenance
-from shardwright.modes.replication.control.await_saved import await_saved
-from shardwright.modes.replication.control.compare_replicas import differing_replicas
-from shardwright.modes.replication.control.copy_buffers import buffer_hazards
-from shardwright.modes.replication.control.disk_cause import LOOK_CLOSER
-from shardwright.modes.replication.control.last_copies import read_last_copy_hazards
-from shardwright.modes.replication.control.save_files import rewrite_aofs
-from shardwright.modes.replication.maintenance import (
+from shardwright.members.replication.control.await_saved import await_saved
+from shardwright.members.replication.control.compare_replicas import differing_replicas
+from shardwright.members.replication.control.copy_buffers import buffer_hazards
+from shardwright.members.replication.control.disk_cause import LOOK_CLOSER
+from shardwright.members.replication.control.last_copies import read_last_copy_hazards
+from shardwright.members.replication.control.save_files import rewrite_aofs
+from shardwright.members.replication.maintenance import (
     Group,
     after,
     downtime_hazards,
@@ -36,10 +30,16 @@ from shardwright.modes.replication.maintenance import (
     require_stranded_first,
     stranded_hosts,
 )
-from shardwright.modes.replication.roll import may_have_damaged_aof
-from shardwright.modes.replication.sync_memory import require_sync_memory
-from shardwright.modes.replication.unsaved_copies import unsaved
-from shardwright.modes.run_context import RunContext
+from shardwright.members.replication.roll import may_have_damaged_aof
+from shardwright.members.replication.sync_memory import require_sync_memory
+from shardwright.members.replication.unsaved_copies import unsaved
+from shardwright.members.run_context import RunContext
+from shardwright.model.plan import Failover, Hazard, Phase, Plan, Until
+from shardwright.model.progress import PhaseProgress
+from shardwright.model.reboot import BootState, Note, Turn
+from shardwright.model.seat import Seat
+from shardwright.model.start_state import storage_losses
+from shardwright.modes.mode import Maintenance
 from shardwright.waiting import Wait
 
 

@@ -16,12 +16,12 @@ from shardwright.app.reboot.resume import Task, earlier_turns
 from shardwright.app.reboot.rolling import RollingReboot
 from shardwright.app.session import Session
 from shardwright.errors import PlanError, ShardwrightError
+from shardwright.members.settings.control.undo_leftovers import undo_leftovers
 from shardwright.model.progress import no_progress
 from shardwright.model.reboot import BootState, Turn
 from shardwright.model.report import Report, Severity
 from shardwright.model.saved_plan import digest
 from shardwright.model.wording import listed
-from shardwright.modes.settings.control.undo_leftovers import undo_leftovers
 from shardwright.platforms.hosts.control.host_access import HostInspection
 from shardwright.platforms.hosts.control.rebooter import control_machine
 

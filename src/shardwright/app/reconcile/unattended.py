@@ -18,11 +18,11 @@ from shardwright.app.request import Request
 from shardwright.app.run import run_stages
 from shardwright.app.session import Session
 from shardwright.errors import PlanError, ShardwrightError
+from shardwright.members.run_context import RunContext
 from shardwright.model.progress import Progress
 from shardwright.model.refusals import leave_servers_in_reach
 from shardwright.model.report import Finding, Report
 from shardwright.model.run import Command
-from shardwright.modes.run_context import RunContext
 from shardwright.platforms.kubernetes.control.client.api import Api
 from shardwright.platforms.kubernetes.control.platform import KubernetesPlatform
 from shardwright.platforms.kubernetes.control.pods.watch_pods import read_pods

@@ -21,6 +21,8 @@ from shardwright.backups.control.ask_servers import read_loads
 from shardwright.backups.control.set_reader import SetReader
 from shardwright.backups.control.snapshot_trial import read_target
 from shardwright.errors import ApplyError
+from shardwright.members.replication.key_watch import KeyWatch
+from shardwright.members.run_context import RunContext
 from shardwright.model.backup import BackupSet, RestoredKeys
 from shardwright.model.option_words import ENVIRONMENT
 from shardwright.model.plan import Phase, Plan
@@ -28,8 +30,6 @@ from shardwright.model.progress import PhaseProgress, reporting
 from shardwright.model.report import Finding, Severity
 from shardwright.model.shard_state import ShardState
 from shardwright.model.wording import count
-from shardwright.modes.replication.key_watch import KeyWatch
-from shardwright.modes.run_context import RunContext
 from shardwright.ports import Transport
 from shardwright.server.limits import is_cache
 from shardwright.server.replies import printable

@@ -24,14 +24,14 @@ from shardwright.backups.control.restore_keys import KeyWriter, failed
 from shardwright.backups.control.restore_proof import ServerWatch
 from shardwright.backups.control.set_reader import SetReader
 from shardwright.backups.control.snapshot_keys import read_batches
+from shardwright.members.run_context import RunContext
+from shardwright.members.settings.control.client_limit import read_client_limits, without_client_limits
 from shardwright.model.backup import LoadFunctions, RestoredKeys, RestoreShard, SaveSnapshot, ShardSnapshot
 from shardwright.model.hazard_kind import HazardKind
 from shardwright.model.plan import Phase, Plan
 from shardwright.model.shard_state import ShardState
 from shardwright.model.wire import Command
 from shardwright.model.wording import duration
-from shardwright.modes.run_context import RunContext
-from shardwright.modes.settings.control.client_limit import read_client_limits, without_client_limits
 from shardwright.ports import Transport
 from shardwright.server.commands import begin_restore
 

@@ -25,15 +25,15 @@ from shardwright.backups.control.snapshot_keys import ALL_KEYS, read_batches, re
 from shardwright.backups.control.snapshot_server import SLOWEST, available_memory, loaded_snapshot
 from shardwright.backups.control.snapshot_trial import engine_older
 from shardwright.backups.restore_hazards import Room, memory_hazards
+from shardwright.members.replication.control.bandwidth import BandwidthLimit
+from shardwright.members.replication.control.save_files import save_snapshots
+from shardwright.members.run_context import RunContext
 from shardwright.model.backup import BackupSet, RestoredKeys, RestoreShard, SaveSnapshot, ShardSnapshot
 from shardwright.model.plan import Phase, Until
 from shardwright.model.progress import Moment, ProgressEvent, reporting, spaced
 from shardwright.model.seat import Seat
 from shardwright.model.shard_state import ShardState
 from shardwright.model.slots import slot_of
-from shardwright.modes.replication.control.bandwidth import BandwidthLimit
-from shardwright.modes.replication.control.save_files import save_snapshots
-from shardwright.modes.run_context import RunContext
 from shardwright.ports import Transport
 from shardwright.server.commands import load_function, restore_key
 from shardwright.server.error_replies import RefusalReason, reason_of

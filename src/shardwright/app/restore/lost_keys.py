@@ -24,6 +24,8 @@ from shardwright.backups.control.set_reader import SetReader
 from shardwright.backups.control.snapshot_keys import read_keys
 from shardwright.backups.control.snapshot_server import loaded_snapshot
 from shardwright.errors import PlanError
+from shardwright.members.run_context import RunContext
+from shardwright.members.settings.control.client_limit import read_client_limits, without_client_limits
 from shardwright.model.backup import RestoredKeys, ShardSnapshot
 from shardwright.model.option_words import ENVIRONMENT
 from shardwright.model.plan import Phase, Plan, Step
@@ -34,8 +36,6 @@ from shardwright.model.slots import SlotSet, slot_of
 from shardwright.modes.cluster.control.flush import flush_commands
 from shardwright.modes.cluster.control.restore.refill import Refill, RefillRunner, plan_refill
 from shardwright.modes.cluster.mode import ClusterMode
-from shardwright.modes.run_context import RunContext
-from shardwright.modes.settings.control.client_limit import read_client_limits, without_client_limits
 
 
 @dataclass

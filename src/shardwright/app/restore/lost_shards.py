@@ -22,13 +22,13 @@ from shardwright.app.restore.source import open_backup
 from shardwright.app.session import Session
 from shardwright.backups.control.set_reader import SetReader
 from shardwright.errors import ObservationError, PlanError
+from shardwright.members.run_context import RunContext
 from shardwright.model.hazard_kind import HazardKind
 from shardwright.model.plan import Hazard
 from shardwright.model.report import Finding
 from shardwright.model.shard_state import ShardState
 from shardwright.modes.cluster.control.observation.observe import read_state
 from shardwright.modes.cluster.mode import ClusterMode
-from shardwright.modes.run_context import RunContext
 
 
 def restore_lost_shards(session: Session) -> None:

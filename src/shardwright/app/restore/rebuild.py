@@ -27,6 +27,8 @@ from shardwright.app.restore.source import check_deferred, expiry_notes, open_ba
 from shardwright.app.session import Session
 from shardwright.backups.control.set_reader import SetReader
 from shardwright.errors import ObservationError, PlanError
+from shardwright.members.replication.control.survey import stopped_servers
+from shardwright.members.replication.survey import NO_SERVER
 from shardwright.model.consent import ConsentError, missing_consent
 from shardwright.model.hazard_kind import HazardKind
 from shardwright.model.option_words import ENVIRONMENT
@@ -34,8 +36,6 @@ from shardwright.model.plan import Hazard, SetAside
 from shardwright.model.progress import reporting
 from shardwright.model.servers import staying_servers
 from shardwright.model.wording import count
-from shardwright.modes.replication.control.survey import stopped_servers
-from shardwright.modes.replication.survey import NO_SERVER
 from shardwright.platforms.seed_files import SeedFiles
 from shardwright.server import restore_access
 

@@ -30,13 +30,13 @@ from shardwright.backups.restore_hazards import Room, memory_hazards
 from shardwright.engines import Version, VersionRange
 from shardwright.engines.upgrade_paths import blocked
 from shardwright.errors import ShardwrightError
+from shardwright.members.run_context import RunContext
 from shardwright.model.backup import RestoredKeys, ShardSnapshot
 from shardwright.model.hazard_kind import HazardKind
 from shardwright.model.progress import reporting
 from shardwright.model.report import Finding, Severity
 from shardwright.model.seat import Seat
 from shardwright.model.shard_state import ShardState
-from shardwright.modes.run_context import RunContext
 from shardwright.platforms.seed_files import SeedFiles
 from shardwright.server.commands import END_RESTORE, begin_restore
 

@@ -18,13 +18,13 @@ from shardwright.app.restore.source import check_deferred
 from shardwright.backups.control.set_reader import SetReader
 from shardwright.backups.manifest import ENCRYPTED
 from shardwright.errors import ApplyError, ObservationError
+from shardwright.members.replication.control.bandwidth import BandwidthLimit
+from shardwright.members.run_context import RunContext
 from shardwright.model.backup import ShardSnapshot
 from shardwright.model.progress import PhaseProgress, reporting
 from shardwright.model.report import Finding, Severity
 from shardwright.model.seat import Seat
 from shardwright.model.wording import count, listed, size
-from shardwright.modes.replication.control.bandwidth import BandwidthLimit
-from shardwright.modes.run_context import RunContext
 from shardwright.parallel import run_parallel
 from shardwright.platforms.hosts.control.seed_files import HostSeedFiles
 from shardwright.platforms.hosts.control.shared_backup import UNREADABLE, SharedBackup, unusable

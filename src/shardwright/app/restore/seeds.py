@@ -9,6 +9,7 @@ from typing import Protocol
 from shardwright.app.environment import Environment
 from shardwright.backups.backup_modules import module_obstacle
 from shardwright.backups.control.ask_servers import ask, read_info
+from shardwright.members.run_context import RunContext
 from shardwright.model.backup import BackupSet, ShardSnapshot
 from shardwright.model.disk import Disk
 from shardwright.model.seat import Seat
@@ -18,7 +19,6 @@ from shardwright.modes.cluster.control.restore import seeds as cluster_seeds
 from shardwright.modes.cluster.mode import ClusterMode
 from shardwright.modes.cluster.survey import is_of_spare
 from shardwright.modes.cluster.topology import Topology as ClusterTopology
-from shardwright.modes.run_context import RunContext
 from shardwright.modes.sentinel.control import seeds as sentinel_seeds
 from shardwright.modes.sentinel.mode import SentinelMode
 from shardwright.modes.sentinel.state import State

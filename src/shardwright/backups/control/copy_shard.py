@@ -24,14 +24,14 @@ from shardwright.backups.control.set_writer import SetWriter
 from shardwright.backups.control.snapshot_check import checking
 from shardwright.backups.control.snapshot_trial import read_engine
 from shardwright.errors import ApplyError, ShardwrightError
+from shardwright.members.replication.control.bandwidth import BandwidthLimit
+from shardwright.members.run_context import RunContext
 from shardwright.model.backup import CopyShard, ShardSnapshot, SnapshotCheck, SnapshotCounts
 from shardwright.model.option_words import ENVIRONMENT
 from shardwright.model.progress import Moment, PhaseProgress, ProgressEvent, reporting, spaced
 from shardwright.model.seat import Seat
 from shardwright.model.shard_state import ShardState
 from shardwright.model.wording import count, size
-from shardwright.modes.replication.control.bandwidth import BandwidthLimit
-from shardwright.modes.run_context import RunContext
 from shardwright.server.commands import send_snapshot
 from shardwright.server.load import ServerLoad
 from shardwright.server.replies import number, product_of

@@ -12,8 +12,8 @@ from dataclasses import dataclass, field
 from pathlib import Path
 
 from shardwright.engines.quoting import quote
+from shardwright.members.security.tls_phases import BUS_PROTECTED
 from shardwright.model.server_modules import Module
-from shardwright.modes.security.tls_phases import BUS_PROTECTED
 from shardwright.server.modules import module_lines
 from shardwright.server.replies import printable
 

@@ -18,6 +18,7 @@ from shardwright.backups.control.restore_samples import (
     read_samples,
     sender,
 )
+from shardwright.members.replication.control.batch_digests import LONGEST_NAME, KeyPage, scan
 from shardwright.model.backup import BackupSet, ShardSnapshot
 from shardwright.model.seat import Seat
 from shardwright.model.servers import Servers
@@ -25,7 +26,6 @@ from shardwright.model.shard_state import ShardState
 from shardwright.model.slots import slot_of
 from shardwright.model.wire import Silence
 from shardwright.modes.cluster.control.observation.databases import count_keys
-from shardwright.modes.replication.control.batch_digests import LONGEST_NAME, KeyPage, scan
 from shardwright.ports import Transport
 from shardwright.server.replies import number
 

@@ -13,12 +13,12 @@ from shardwright.engines.known_modules import BUILT_IN, TIME_SERIES
 from shardwright.engines.snapshot_formats import SHARED_FORMAT, VALKEY_FORMAT, format_of
 from shardwright.engines.version import Version
 from shardwright.errors import PlanError
+from shardwright.members.settings.control.module_data import series_with_rules
 from shardwright.model.backup import ShardSnapshot
 from shardwright.model.hazard_kind import HazardKind
 from shardwright.model.plan import Hazard
 from shardwright.model.seat import Seat
 from shardwright.model.wording import key_text, size
-from shardwright.modes.settings.control.module_data import series_with_rules
 from shardwright.ports import Command, Transport
 from shardwright.server.modules import count_indexes
 from shardwright.server.replies import parse_settings, printable, product_of, text_of

@@ -12,9 +12,9 @@ from typing import NamedTuple
 
 from shardwright.imports.control.source import Source, batched
 from shardwright.imports.control.target import Target
+from shardwright.members.replication.control.batch_digests import MOST_KEYS, BatchDigests
 from shardwright.model.seat import Seat
 from shardwright.model.wire import Command, Reply
-from shardwright.modes.replication.control.batch_digests import MOST_KEYS, BatchDigests
 
 AT_ONCE = 8
 """Sources that are compared at a time. More would only wait for this process."""

@@ -25,13 +25,9 @@ from shardwright.imports.control.batches import (
 )
 from shardwright.imports.control.source import LISTED, Source, batched, lua, read_ahead
 from shardwright.imports.control.target import Target, changed
-from shardwright.model.seat import Seat
-from shardwright.model.slots import slot_of
-from shardwright.model.wire import Command, Reply, ReplyError
-from shardwright.model.wording import count
-from shardwright.modes.replication.control.batch_digests import BatchDigests, absence, absent_keys, existing_count
-from shardwright.modes.replication.control.compare_keys import BATCH, Difference
-from shardwright.modes.replication.control.key_digests import (
+from shardwright.members.replication.control.batch_digests import BatchDigests, absence, absent_keys, existing_count
+from shardwright.members.replication.control.compare_keys import BATCH, Difference
+from shardwright.members.replication.control.key_digests import (
     PIECE_BYTES,
     PIECE_ELEMENTS,
     UNREADABLE,
@@ -43,6 +39,10 @@ from shardwright.modes.replication.control.key_digests import (
     summaries,
     weighing,
 )
+from shardwright.model.seat import Seat
+from shardwright.model.slots import slot_of
+from shardwright.model.wire import Command, Reply, ReplyError
+from shardwright.model.wording import count
 from shardwright.server.commands import LIST_FUNCTIONS
 from shardwright.server.function_libraries import read_libraries
 from shardwright.server.load import has_field_ttls

@@ -30,11 +30,11 @@ from shardwright.imports.control.source import (
     read_ahead,
 )
 from shardwright.imports.control.target import Target
+from shardwright.members.replication.control.bandwidth import BandwidthLimit
 from shardwright.model.seat import Seat
 from shardwright.model.slots import SLOT_COUNT, slot_of
 from shardwright.model.wire import ReplyError
 from shardwright.model.wording import key_text
-from shardwright.modes.replication.control.bandwidth import BandwidthLimit
 from shardwright.server.commands import (
     TALLY,
     build_key,

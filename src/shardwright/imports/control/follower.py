@@ -17,9 +17,9 @@ from shardwright.imports.control.copy_keys import Copier
 from shardwright.imports.control.source import batched
 from shardwright.imports.control.source_shards import info_of, source_changed
 from shardwright.imports.control.target import Target
+from shardwright.members.replication.control.compare_keys import Difference
 from shardwright.model.hazard_kind import HazardKind
 from shardwright.model.wording import key_text
-from shardwright.modes.replication.control.compare_keys import Difference
 from shardwright.server.replies import number
 
 MOST_KEYS = 100_000

@@ -17,10 +17,10 @@ from typing import NamedTuple, TypeVar, cast
 from shardwright.backups.control.ask_servers import SECONDS, UNANSWERED, read_functions, read_info
 from shardwright.errors import ObservationError, ShardwrightError
 from shardwright.imports.mark import LIBRARY
+from shardwright.members.replication.control.batch_digests import SEPARATOR, KeyPage, scan
 from shardwright.model.seat import Seat
 from shardwright.model.slots import ALL_SLOTS, SlotSet
 from shardwright.model.wire import Command, Reply, ReplyError, Silence
-from shardwright.modes.replication.control.batch_digests import SEPARATOR, KeyPage, scan
 from shardwright.ports import Transport
 from shardwright.server.load import ServerLoad
 from shardwright.server.small_steps import with_small_steps

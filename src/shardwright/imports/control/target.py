@@ -15,16 +15,16 @@ from shardwright.backups.restore_hazards import Room
 from shardwright.backups.restore_target import RestoreTarget
 from shardwright.errors import ApplyError, ObservationError, PlanError, ShardwrightError
 from shardwright.imports.mark import LIBRARY, READ_MARK, ImportMark, mark_in
+from shardwright.members.replication.control.compare_keys import follows
+from shardwright.members.replication.control.save_files import save_snapshots
+from shardwright.members.replication.control.server_work import ServerWork
+from shardwright.members.run_context import RunContext
 from shardwright.model.option_words import ENVIRONMENT
 from shardwright.model.plan import Phase, Until
 from shardwright.model.seat import Seat
 from shardwright.model.shard_state import ShardState
 from shardwright.model.slots import ALL_SLOTS, SLOT_COUNT, SlotSet, slot_of
 from shardwright.model.wire import Command, Reply, ReplyError, Silence
-from shardwright.modes.replication.control.compare_keys import follows
-from shardwright.modes.replication.control.save_files import save_snapshots
-from shardwright.modes.replication.control.server_work import ServerWork
-from shardwright.modes.run_context import RunContext
 from shardwright.ports import Transport
 from shardwright.server.commands import PREPARE_BUILDS, TALLY, delete_library, load_function
 from shardwright.server.load import ServerLoad

@@ -12,11 +12,11 @@ from collections.abc import Iterator
 
 from shardwright.engines import ENGINES, Version, VersionRange, engine_of
 from shardwright.errors import PlanError, SpecError
+from shardwright.members.settings.adopt_settings import port_refusals
 from shardwright.model.option_words import ENVIRONMENT
 from shardwright.model.seat import Seat
 from shardwright.modes.cluster.observation import Role
 from shardwright.modes.cluster.state import ClusterState, NodeState
-from shardwright.modes.settings.adopt_settings import port_refusals
 
 IMPORT_INSTEAD = (
     "deploy new servers, and copy the data to them while clients write:  "

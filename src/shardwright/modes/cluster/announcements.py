@@ -2,9 +2,14 @@
 
 from __future__ import annotations
 
+from shardwright.members.settings.restart_needs import (
+    ANNOUNCED_HOSTNAME,
+    ANNOUNCED_IP,
+    ANNOUNCED_PORTS,
+    is_same_process,
+)
 from shardwright.model.start_state import StartState
 from shardwright.modes.cluster.observation import NodeView, PeerView
-from shardwright.modes.settings.restart_needs import ANNOUNCED_HOSTNAME, ANNOUNCED_IP, ANNOUNCED_PORTS, is_same_process
 
 
 def announced(peer: PeerView, directive: str) -> str:

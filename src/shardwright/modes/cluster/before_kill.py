@@ -8,13 +8,13 @@ from __future__ import annotations
 
 from collections.abc import Collection
 
+from shardwright.members.replication.hand_over import Candidate, hand_over_before_kill, stranded, successor
+from shardwright.members.replication.older_replicas import engine_ranks
 from shardwright.model.plan import Failover, Hazard, Phase, Plan, Until
 from shardwright.model.seat import Seat
 from shardwright.modes.cluster.shard_copies import leading_nodes, live_copies
 from shardwright.modes.cluster.state import ClusterState
 from shardwright.modes.cluster.topology import Topology
-from shardwright.modes.replication.hand_over import Candidate, hand_over_before_kill, stranded, successor
-from shardwright.modes.replication.older_replicas import engine_ranks
 
 LIMIT = 120.0
 """Seconds for the failovers. A Redis replica repeats a lost election only after four node timeouts."""

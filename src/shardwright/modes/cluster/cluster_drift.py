@@ -10,6 +10,8 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
 
+from shardwright.members.settings.running_servers import running
+from shardwright.members.settings.server_drift import as_drift
 from shardwright.model.drift import Drift, Fix, Truth
 from shardwright.model.option_words import ENVIRONMENT
 from shardwright.model.report import Finding
@@ -18,8 +20,6 @@ from shardwright.modes.cluster.state import ClusterState
 from shardwright.modes.cluster.topology import Topology
 from shardwright.modes.cluster.verify import copies, endpoints, functions, membership, ownership
 from shardwright.modes.cluster.verify.survival import shared_domains
-from shardwright.modes.settings.running_servers import running
-from shardwright.modes.settings.server_drift import as_drift
 
 _FIXES = {
     "node-unknown": (Fix.LIVE, "every node to know all others"),

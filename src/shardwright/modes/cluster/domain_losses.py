@@ -10,12 +10,12 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Collection, Iterable, Mapping, Sequence
 
+from shardwright.members.replication.failure_levels import Label, labelled_levels
+from shardwright.members.replication.zones import in_primary_zone, primary_zone
 from shardwright.model.seat import Seat
 from shardwright.modes.cluster.observation import Health
 from shardwright.modes.cluster.state import ClusterState, StrangerState
 from shardwright.modes.cluster.topology import Topology
-from shardwright.modes.replication.failure_levels import Label, labelled_levels
-from shardwright.modes.replication.zones import in_primary_zone, primary_zone
 
 
 def fatal_domains(

@@ -11,6 +11,7 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Mapping, Sequence
 
+from shardwright.members.settings.server_drift import drift_findings, in_order, server_differences
 from shardwright.model.drift import Drift, Fix, Truth
 from shardwright.model.report import Finding, Report
 from shardwright.model.seat import Seat
@@ -19,7 +20,6 @@ from shardwright.modes.cluster.cluster_drift import cluster_differences
 from shardwright.modes.cluster.shard_rows import shard_rows, slots_elsewhere
 from shardwright.modes.cluster.state import ClusterState
 from shardwright.modes.cluster.topology import Topology
-from shardwright.modes.settings.server_drift import drift_findings, in_order, server_differences
 from shardwright.server.config_lines import ConfigFile
 from shardwright.server.host_drift import HostDrift
 

@@ -19,9 +19,9 @@ import hashlib
 from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence
 
+from shardwright.members.replication.failure_levels import labelled_levels
 from shardwright.model.seat import Seat
 from shardwright.modes.cluster.topology import Topology
-from shardwright.modes.replication.failure_levels import labelled_levels
 
 Place = tuple[str, ...]
 """A domain, as the path to it: (), (zone,), (zone, rack), (zone, rack, host)."""

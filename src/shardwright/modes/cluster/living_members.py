@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from dataclasses import replace
 
+from shardwright.members.replication.down_members import Obstacle
 from shardwright.model.endpoint import host_port
 from shardwright.model.seat import Seat
 from shardwright.model.slots import ALL_SLOTS, SlotSet
@@ -19,7 +20,6 @@ from shardwright.modes.cluster.observation import Health
 from shardwright.modes.cluster.state import ClusterState, StrangerState
 from shardwright.modes.cluster.survivors import is_displaced, survivors
 from shardwright.modes.cluster.topology import Shard, Topology
-from shardwright.modes.replication.down_members import Obstacle
 
 
 def obstacle(topology: Topology, state: ClusterState) -> Obstacle | None:

@@ -27,13 +27,13 @@ from shardwright.server.users import UserLines, Users, member_lines
 from shardwright.spec.model import ClusterSpec
 
 if TYPE_CHECKING:
+    from shardwright.members.replication.down_members import Obstacle
+    from shardwright.members.replication.survey import ReadDisks, ShardSurvey
+    from shardwright.members.replication.vanished_hosts import Vanished
+    from shardwright.members.run_context import RunContext
     from shardwright.model.placement import Placement
     from shardwright.modes.cluster.control.run import PlanPreview, RunResult
     from shardwright.modes.mode import DrillOrder, Maintenance
-    from shardwright.modes.replication.down_members import Obstacle
-    from shardwright.modes.replication.survey import ReadDisks, ShardSurvey
-    from shardwright.modes.replication.vanished_hosts import Vanished
-    from shardwright.modes.run_context import RunContext
 
 
 @dataclass(frozen=True, slots=True)
@@ -108,9 +108,9 @@ class ClusterMode:
 
     def upgrade_hazards(self, context: RunContext, restarted: Collection[Seat]) -> tuple[Hazard, ...]:
         """See `Mode.upgrade_hazards`."""
+        from shardwright.members.replication.control.copy_buffers import by_shard
+        from shardwright.members.replication.control.upgrade_hazards import upgrade_hazards
         from shardwright.modes.cluster.control.observation.observe import read_state
-        from shardwright.modes.replication.control.copy_buffers import by_shard
-        from shardwright.modes.replication.control.upgrade_hazards import upgrade_hazards
 
         topology = self._reached(context)
         state = read_state(topology, context.transport)
@@ -120,8 +120,8 @@ class ClusterMode:
 
     def check_saved_plan(self, context: RunContext, saved: SavedPlan) -> None:
         """See `Mode.fit`."""
+        from shardwright.members.replication.stale_plan import refuse_stale_plan
         from shardwright.modes.cluster.control.run import preview_plan
-        from shardwright.modes.replication.stale_plan import refuse_stale_plan
 
         seen = preview_plan(self._reached(context), replace(context, supervisor=None))
         refuse_stale_plan(saved, seen.basis, seen.made)
@@ -255,10 +255,10 @@ class ClusterMode:
 
     def drill(self, context: RunContext, order: DrillOrder, *, extra_findings: Iterable[Finding]) -> RunResult:
         """See `Mode.drill`."""
+        from shardwright.members.drills.control.write_accounting import Client, MemberClient
+        from shardwright.members.drills.control.writers import TTL, call_seconds
+        from shardwright.members.replication.control.distance import distance
         from shardwright.modes.cluster.control.drill import Drill, drill
-        from shardwright.modes.drills.control.write_accounting import Client, MemberClient
-        from shardwright.modes.drills.control.writers import TTL, call_seconds
-        from shardwright.modes.replication.control.distance import distance
 
         round_trip = distance(self.topology.nodes, context.transport, context.clock)
         with ExitStack() as ending:

@@ -4,11 +4,11 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
+from shardwright.members.replication.shard_copy import ShardCopy
 from shardwright.model.plan import Phase
 from shardwright.model.slot_steps import FinishSlot, MigrateSlots
 from shardwright.model.slots import SlotSet
 from shardwright.modes.cluster.state import ClusterState
-from shardwright.modes.replication.shard_copy import ShardCopy
 
 
 def observed_copies(state: ClusterState) -> Iterator[ShardCopy]:

@@ -12,14 +12,14 @@ from types import MappingProxyType
 
 from shardwright.engines.acl_roles import Role
 from shardwright.errors import Problem, SpecError
+from shardwright.members.replication.vanished_hosts import inventory_addresses
+from shardwright.members.settings.server_configuration import persistence_settings
 from shardwright.model.seat import Seat
 from shardwright.model.slots import SLOT_COUNT
 from shardwright.modes.cluster.platform_shards import fixed_members
 from shardwright.modes.cluster.preferred_primaries import choose_primaries
 from shardwright.modes.cluster.shard_members import choose_members
 from shardwright.modes.cluster.topology import Shard, Topology
-from shardwright.modes.replication.vanished_hosts import inventory_addresses
-from shardwright.modes.settings.server_configuration import persistence_settings
 from shardwright.server.accounts import User
 from shardwright.server.file_defaults import file_defaults, sized_by_host
 from shardwright.spec.model import ClusterSpec, Product

@@ -8,11 +8,11 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
+from shardwright.members.replication.failure_levels import Label, labelled_levels
 from shardwright.model.placement import DomainLoss, PlacedServer, Placement
 from shardwright.model.wording import count
 from shardwright.modes.cluster.domain_losses import fatal_domains
 from shardwright.modes.cluster.topology import Topology
-from shardwright.modes.replication.failure_levels import Label, labelled_levels
 from shardwright.server.limits import replicas_to_write
 
 

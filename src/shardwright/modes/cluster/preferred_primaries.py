@@ -10,8 +10,8 @@ from __future__ import annotations
 from collections import Counter, deque
 from collections.abc import Callable, Mapping, Sequence
 
+from shardwright.members.replication.zones import in_primary_zone
 from shardwright.model.seat import Seat
-from shardwright.modes.replication.zones import in_primary_zone
 from shardwright.spec.failure_domains import WIDEST_FIRST, Key, domain_of
 from shardwright.spec.model import Domain
 

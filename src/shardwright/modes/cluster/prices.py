@@ -11,6 +11,9 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 from math import ceil
 
+from shardwright.members.replication.rates import COPIED_BYTES, FAILOVER, FOLLOWS, START
+from shardwright.members.replication.resync import backlog_advice
+from shardwright.members.replication.stranded_replicas import format_advice
 from shardwright.model.plan import Failover, Forget, Phase, Plan, Promote, Replicate, Reset, Restart, Step, Until
 from shardwright.model.price import PhasePrice, Price, known_sum
 from shardwright.model.seat import Seat
@@ -30,9 +33,6 @@ from shardwright.modes.cluster.rates import (
 )
 from shardwright.modes.cluster.resync_of import resync_of
 from shardwright.modes.cluster.state import ClusterState
-from shardwright.modes.replication.rates import COPIED_BYTES, FAILOVER, FOLLOWS, START
-from shardwright.modes.replication.resync import backlog_advice
-from shardwright.modes.replication.stranded_replicas import format_advice
 
 TRIMMED_ENTRIES = "in streams that move, consumer groups lose the pending entries of trimmed or deleted messages"
 """An atomic migration rebuilds pending entries with XCLAIM, which skips these. MIGRATE keeps them."""

@@ -4,11 +4,11 @@ from __future__ import annotations
 
 from functools import partial
 
+from shardwright.members.replication.exporters import exporters
+from shardwright.members.settings.server_configuration import STOP_SECONDS, server_configuration
 from shardwright.model.process import SERVER, Needs, Process, ProcessFile
 from shardwright.model.seat import Seat
 from shardwright.modes.cluster.topology import Topology
-from shardwright.modes.replication.exporters import exporters
-from shardwright.modes.settings.server_configuration import STOP_SECONDS, server_configuration
 from shardwright.spec.model import ClusterSpec
 
 

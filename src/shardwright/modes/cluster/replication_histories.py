@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
+from shardwright.members.replication.key_counts import is_unexplained
 from shardwright.modes.cluster.observation import Role
 from shardwright.modes.cluster.state import ClusterState, NodeState
-from shardwright.modes.replication.key_counts import is_unexplained
 
 FEW = 1_000
 """If a primary has fewer keys, replicas are not checked: the keys are counted at slightly different moments."""

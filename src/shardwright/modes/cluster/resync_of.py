@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
+from shardwright.members.replication.resync import Resync, resync
 from shardwright.model.seat import Seat
 from shardwright.modes.cluster.state import ClusterState
-from shardwright.modes.replication.resync import Resync, resync
 
 
 def resync_of(seat: Seat, state: ClusterState) -> Resync | None:

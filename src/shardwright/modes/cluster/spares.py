@@ -9,12 +9,12 @@ from __future__ import annotations
 
 from dataclasses import replace
 
+from shardwright.members.replication.held_servers import as_if_released
 from shardwright.model.seat import Seat
 from shardwright.model.servers import settings_on
 from shardwright.modes.cluster.observation import NodeView
 from shardwright.modes.cluster.state import ClusterState, StrangerState
 from shardwright.modes.cluster.topology import Topology
-from shardwright.modes.replication.held_servers import as_if_released
 
 
 def redirecting_spares(topology: Topology, state: ClusterState) -> list[Seat]:

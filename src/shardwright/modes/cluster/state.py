@@ -5,12 +5,12 @@ from __future__ import annotations
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 
+from shardwright.members.replication.stranded_replicas import stranded_replicas
 from shardwright.model.endpoint import NodeId
 from shardwright.model.seat import Seat
 from shardwright.model.slots import ALL_SLOTS, SlotSet
 from shardwright.model.wire import Silence
 from shardwright.modes.cluster.observation import Health, NodeView, Role
-from shardwright.modes.replication.stranded_replicas import stranded_replicas
 
 
 @dataclass(frozen=True, slots=True)

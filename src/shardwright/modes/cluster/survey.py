@@ -9,6 +9,7 @@ from __future__ import annotations
 from collections.abc import Collection, Iterator, Mapping
 from dataclasses import dataclass, replace
 
+from shardwright.members.replication.survey import Absence, Member, ServerAnswer, ShardSurvey, member_at
 from shardwright.model.disk import Disk, FailedReplica
 from shardwright.model.endpoint import NodeId, host_port
 from shardwright.model.seat import Seat
@@ -16,7 +17,6 @@ from shardwright.model.slots import SlotSet
 from shardwright.model.wire import Silence
 from shardwright.modes.cluster.observation import Health, PeerView, Role
 from shardwright.modes.cluster.parsing import last_answers, parse_nodes
-from shardwright.modes.replication.survey import Absence, Member, ServerAnswer, ShardSurvey, member_at
 from shardwright.server.replies import Unreadable
 
 _JUST_STARTED = 3.0

@@ -9,6 +9,8 @@ from __future__ import annotations
 
 from dataclasses import replace
 
+from shardwright.members.replication.held_servers import is_held, leads_with_copy
+from shardwright.members.replication.positions import contains
 from shardwright.model.disk import Position
 from shardwright.model.endpoint import NodeId
 from shardwright.model.seat import Seat
@@ -16,8 +18,6 @@ from shardwright.model.slots import SlotSet
 from shardwright.modes.cluster.merge_views import with_views
 from shardwright.modes.cluster.observation import NodeView, PeerView, Role
 from shardwright.modes.cluster.state import ClusterState, NodeState, StrangerState
-from shardwright.modes.replication.held_servers import is_held, leads_with_copy
-from shardwright.modes.replication.positions import contains
 
 
 def survivors(state: ClusterState, owner: StrangerState) -> tuple[NodeState, ...]:

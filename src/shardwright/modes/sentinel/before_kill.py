@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from collections.abc import Collection
 
+from shardwright.members.replication.hand_over import Candidate, hand_over_before_kill, stranded, successor
+from shardwright.members.replication.older_replicas import engine_ranks
 from shardwright.model.plan import Hazard, Plan
 from shardwright.model.seat import Seat
-from shardwright.modes.replication.hand_over import Candidate, hand_over_before_kill, stranded, successor
-from shardwright.modes.replication.older_replicas import engine_ranks
 from shardwright.modes.sentinel.state import State, unsettled
 from shardwright.modes.sentinel.switchover import switchover_phases
 from shardwright.modes.sentinel.topology import Topology

@@ -10,12 +10,12 @@ from collections.abc import Iterator, Sequence
 from datetime import UTC, datetime
 
 from shardwright.errors import PlanError
+from shardwright.members.replication.zones import in_primary_zone
 from shardwright.model.hazard_kind import HazardKind
 from shardwright.model.option_words import ENVIRONMENT
 from shardwright.model.plan import Hazard
 from shardwright.model.seat import Seat
 from shardwright.model.wording import count
-from shardwright.modes.replication.zones import in_primary_zone
 from shardwright.modes.sentinel.state import ServerView, State
 from shardwright.modes.sentinel.topology import Topology
 

@@ -5,10 +5,10 @@ from __future__ import annotations
 from collections.abc import Iterator
 from dataclasses import replace
 
+from shardwright.members.replication.failure_levels import Label, labelled_levels
+from shardwright.members.replication.zones import ZoneLoss, losses_text
 from shardwright.model.placement import DomainLoss
 from shardwright.model.wording import count
-from shardwright.modes.replication.failure_levels import Label, labelled_levels
-from shardwright.modes.replication.zones import ZoneLoss, losses_text
 from shardwright.modes.sentinel.topology import Topology
 from shardwright.server.limits import replicas_to_write
 

@@ -8,11 +8,11 @@ from __future__ import annotations
 from collections.abc import Iterable
 from dataclasses import replace
 
+from shardwright.members.replication.down_members import Obstacle
 from shardwright.model.endpoint import host_port
 from shardwright.model.process import beside
 from shardwright.model.seat import Seat
 from shardwright.model.wording import listed
-from shardwright.modes.replication.down_members import Obstacle
 from shardwright.modes.sentinel.state import Address, State
 from shardwright.modes.sentinel.topology import SENTINEL, Topology
 

@@ -10,6 +10,8 @@ from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING
 
 from shardwright.errors import PlanError
+from shardwright.members.replication.stale_plan import refuse_stale_plan
+from shardwright.members.replication.zones import primary_zone
 from shardwright.model.option_words import ENVIRONMENT
 from shardwright.model.placement import PlacedServer, Placement
 from shardwright.model.plan import Hazard, Phase
@@ -18,8 +20,6 @@ from shardwright.model.report import Finding, Report
 from shardwright.model.saved_plan import SavedPlan
 from shardwright.model.seat import Seat
 from shardwright.model.shard_state import ShardState
-from shardwright.modes.replication.stale_plan import refuse_stale_plan
-from shardwright.modes.replication.zones import primary_zone
 from shardwright.modes.sentinel.control.observe import observe
 from shardwright.modes.sentinel.domain_losses import domain_losses
 from shardwright.modes.sentinel.living_members import living_topology, obstacle
@@ -33,11 +33,11 @@ from shardwright.server.users import UserLines, Users, member_lines
 from shardwright.spec.model import ClusterSpec
 
 if TYPE_CHECKING:
+    from shardwright.members.replication.down_members import Obstacle
+    from shardwright.members.replication.survey import ReadDisks, ShardSurvey
+    from shardwright.members.replication.vanished_hosts import Vanished
+    from shardwright.members.run_context import RunContext
     from shardwright.modes.mode import DrillOrder, Maintenance
-    from shardwright.modes.replication.down_members import Obstacle
-    from shardwright.modes.replication.survey import ReadDisks, ShardSurvey
-    from shardwright.modes.replication.vanished_hosts import Vanished
-    from shardwright.modes.run_context import RunContext
     from shardwright.modes.sentinel.control.run import PlanPreview, RunResult
 
 
@@ -121,7 +121,7 @@ class SentinelMode:
 
     def upgrade_hazards(self, context: RunContext, restarted: Collection[Seat]) -> tuple[Hazard, ...]:
         """See `Mode.upgrade_hazards`."""
-        from shardwright.modes.replication.control.upgrade_hazards import upgrade_hazards
+        from shardwright.members.replication.control.upgrade_hazards import upgrade_hazards
 
         topology = self._reached(context)
         servers = observe(topology, context.transport).servers

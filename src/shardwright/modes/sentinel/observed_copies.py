@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
+from shardwright.members.replication.shard_copy import ShardCopy
 from shardwright.model.slots import ALL_SLOTS
-from shardwright.modes.replication.shard_copy import ShardCopy
 from shardwright.modes.sentinel.state import State
 
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterator, Mapping
 
+from shardwright.members.settings.restart_needs import has_wanted_version
 from shardwright.model.endpoint import host_port
 from shardwright.model.plan import Configure, Failover, Phase, Promote, Restart, Step, Until
 from shardwright.model.seat import Seat
@@ -12,7 +13,6 @@ from shardwright.modes.sentinel.forget_lost import real_strangers
 from shardwright.modes.sentinel.state import State, incomplete, serves_alone, unintroduced, unlinked
 from shardwright.modes.sentinel.switchover import is_preferred
 from shardwright.modes.sentinel.topology import PRIORITY, Topology
-from shardwright.modes.settings.restart_needs import has_wanted_version
 from shardwright.server.settings_diff import differing_settings
 
 

@@ -14,6 +14,23 @@ from collections.abc import Iterator, Sequence
 from dataclasses import replace
 
 from shardwright.errors import PlanError, ServersSilent
+from shardwright.members.replication.held_servers import (
+    COPY_DELAY,
+    as_if_released,
+    awaits_first_copy,
+    is_held,
+    is_unsynced,
+    without_hold,
+)
+from shardwright.members.replication.older_replicas import refuse_older_replicas, refuse_stranding
+from shardwright.members.replication.recopy import recopy_hazards
+from shardwright.members.replication.silence_remedies import refusal_hint, unreached
+from shardwright.members.replication.sync_memory import require_sync_memory
+from shardwright.members.replication.takeover import takeover_hazards
+from shardwright.members.settings.leftovers import lost_defaults
+from shardwright.members.settings.resize import waiting_settings_phase
+from shardwright.members.settings.setting_hazards import setting_hazards
+from shardwright.members.settings.setting_trials import buffer_steps, setting_phases, setting_steps, untried_settings
 from shardwright.model.option_words import ENVIRONMENT
 from shardwright.model.plan import (
     Configure,
@@ -32,19 +49,6 @@ from shardwright.model.saved_plan import digest
 from shardwright.model.seat import Seat
 from shardwright.model.sentinel_steps import Monitor, StopMonitoring
 from shardwright.model.servers import settings_on
-from shardwright.modes.replication.held_servers import (
-    COPY_DELAY,
-    as_if_released,
-    awaits_first_copy,
-    is_held,
-    is_unsynced,
-    without_hold,
-)
-from shardwright.modes.replication.older_replicas import refuse_older_replicas, refuse_stranding
-from shardwright.modes.replication.recopy import recopy_hazards
-from shardwright.modes.replication.silence_remedies import refusal_hint, unreached
-from shardwright.modes.replication.sync_memory import require_sync_memory
-from shardwright.modes.replication.takeover import takeover_hazards
 from shardwright.modes.sentinel.choose_primary import choose_primary, discarded_writes
 from shardwright.modes.sentinel.fingerprint import basis
 from shardwright.modes.sentinel.forget_lost import forget_phases
@@ -55,10 +59,6 @@ from shardwright.modes.sentinel.state import State, awaits_release, busy, outvot
 from shardwright.modes.sentinel.switchover import cleanup_phase
 from shardwright.modes.sentinel.topology import PRIORITY, Topology
 from shardwright.modes.sentinel.vanished_servers import vanished_hazards
-from shardwright.modes.settings.leftovers import lost_defaults
-from shardwright.modes.settings.resize import waiting_settings_phase
-from shardwright.modes.settings.setting_hazards import setting_hazards
-from shardwright.modes.settings.setting_trials import buffer_steps, setting_phases, setting_steps, untried_settings
 
 COPY_LIMIT = 3600.0
 """Time limit in seconds for a full copy to the replicas."""

@@ -4,11 +4,11 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
 
+from shardwright.members.replication.rates import COPIED_BYTES, START
+from shardwright.members.replication.resync import Resync, backlog_advice, resync
+from shardwright.members.replication.stranded_replicas import format_advice
 from shardwright.model.plan import Configure, Failover, ForceFullResync, Phase, Plan, Replicate, Restart, Step
 from shardwright.model.price import PhasePrice, Price
-from shardwright.modes.replication.rates import COPIED_BYTES, START
-from shardwright.modes.replication.resync import Resync, backlog_advice, resync
-from shardwright.modes.replication.stranded_replicas import format_advice
 from shardwright.modes.sentinel.state import State
 
 PHASE = 3.0

@@ -10,19 +10,19 @@ from __future__ import annotations
 from dataclasses import replace
 from functools import partial
 
-from shardwright.model.process import SERVER, Home, Needs, Process, ProcessFile, Watchers, beside
-from shardwright.model.seat import Seat
-from shardwright.modes.replication.exporters import exporters
-from shardwright.modes.sentinel.proxies import proxies
-from shardwright.modes.sentinel.sentinel_users import sent_login, sentinel_login, sentinel_security
-from shardwright.modes.sentinel.topology import SENTINEL, Topology
-from shardwright.modes.settings.server_configuration import (
+from shardwright.members.replication.exporters import exporters
+from shardwright.members.settings.server_configuration import (
     STOP_SECONDS,
     bind_line,
     is_only_on_loopback,
     server_configuration,
     tls_values,
 )
+from shardwright.model.process import SERVER, Home, Needs, Process, ProcessFile, Watchers, beside
+from shardwright.model.seat import Seat
+from shardwright.modes.sentinel.proxies import proxies
+from shardwright.modes.sentinel.sentinel_users import sent_login, sentinel_login, sentinel_security
+from shardwright.modes.sentinel.topology import SENTINEL, Topology
 from shardwright.rendering import render
 from shardwright.server import file_quoting, users
 from shardwright.spec.checks.sentinel import PORT_DISTANCE

@@ -5,10 +5,10 @@ It only tells those that know no primary about the one that all others name. The
 
 from __future__ import annotations
 
+from shardwright.members.replication.held_servers import is_held
+from shardwright.members.replication.older_replicas import refuse_older_replicas
 from shardwright.model.plan import Phase, Replicate, Until
 from shardwright.model.sentinel_steps import Monitor
-from shardwright.modes.replication.held_servers import is_held
-from shardwright.modes.replication.older_replicas import refuse_older_replicas
 from shardwright.modes.sentinel.plan import LIMIT
 from shardwright.modes.sentinel.state import ServerView, State, unsettled
 from shardwright.modes.sentinel.topology import Topology

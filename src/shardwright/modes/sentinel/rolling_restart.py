@@ -7,20 +7,20 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 
+from shardwright.members.replication.downtime import hazards_without_successor, write_pause_hazard
+from shardwright.members.replication.older_replicas import newer_members
+from shardwright.members.replication.resync import resync
+from shardwright.members.replication.roll import RollingShard, may_have_damaged_aof, restart_limit, roll
+from shardwright.members.replication.sync_memory import require_sync_memory
+from shardwright.members.replication.takeover import may_have_foreign_commands
+from shardwright.members.replication.zones import in_primary_zone, primary_zone
+from shardwright.members.settings.restart_needs import needs_rewrite, require_upgrade_path
 from shardwright.model.plan import Failover, Hazard, Phase, Restart, Until
 from shardwright.model.seat import Seat
-from shardwright.modes.replication.downtime import hazards_without_successor, write_pause_hazard
-from shardwright.modes.replication.older_replicas import newer_members
-from shardwright.modes.replication.resync import resync
-from shardwright.modes.replication.roll import RollingShard, may_have_damaged_aof, restart_limit, roll
-from shardwright.modes.replication.sync_memory import require_sync_memory
-from shardwright.modes.replication.takeover import may_have_foreign_commands
-from shardwright.modes.replication.zones import in_primary_zone, primary_zone
 from shardwright.modes.sentinel.standalone import restart_hazards
 from shardwright.modes.sentinel.state import State
 from shardwright.modes.sentinel.switchover import next_primary, switchover_phases
 from shardwright.modes.sentinel.topology import Topology
-from shardwright.modes.settings.restart_needs import needs_rewrite, require_upgrade_path
 from shardwright.server.limits import replicas_to_write
 
 

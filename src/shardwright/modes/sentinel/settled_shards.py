@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 from shardwright.errors import PlanError
+from shardwright.members.replication.silence_remedies import remedies
 from shardwright.model.option_words import ENVIRONMENT
 from shardwright.model.shard_state import ShardState
 from shardwright.model.slots import ALL_SLOTS
-from shardwright.modes.replication.silence_remedies import remedies
 from shardwright.modes.sentinel.state import State, unsettled
 
 

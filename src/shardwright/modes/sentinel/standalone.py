@@ -5,12 +5,12 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from shardwright.errors import PlanError
+from shardwright.members.replication.downtime import LEAVE_RUNNING, hazards_without_successor
 from shardwright.model.hazard_kind import HazardKind
 from shardwright.model.plan import Hazard
 from shardwright.model.report import Finding, Severity
 from shardwright.model.seat import Seat
 from shardwright.model.wording import count
-from shardwright.modes.replication.downtime import LEAVE_RUNNING, hazards_without_successor
 from shardwright.modes.sentinel.state import ServerView, State
 from shardwright.modes.sentinel.topology import Topology
 from shardwright.server.modules import removed_modules

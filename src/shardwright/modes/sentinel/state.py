@@ -8,12 +8,12 @@ from __future__ import annotations
 from collections.abc import Collection, Mapping
 from dataclasses import dataclass, field
 
+from shardwright.members.replication.held_servers import is_held, is_unsynced
+from shardwright.members.replication.stranded_replicas import stranded_replicas
 from shardwright.model.endpoint import host_port
 from shardwright.model.seat import Seat
 from shardwright.model.server_modules import ModuleState
 from shardwright.model.wire import Silence
-from shardwright.modes.replication.held_servers import is_held, is_unsynced
-from shardwright.modes.replication.stranded_replicas import stranded_replicas
 from shardwright.modes.sentinel.topology import ANNOUNCED_IP, PRIORITY, Topology
 from shardwright.server.load import ServerLoad
 

@@ -5,11 +5,11 @@ from __future__ import annotations
 from collections.abc import Mapping
 from dataclasses import replace
 
+from shardwright.members.replication.survey import Absence, Member, ServerAnswer, ShardSurvey, member_at
 from shardwright.model.disk import Disk
 from shardwright.model.endpoint import host_port
 from shardwright.model.seat import Seat
 from shardwright.model.wire import Silence
-from shardwright.modes.replication.survey import Absence, Member, ServerAnswer, ShardSurvey, member_at
 from shardwright.modes.sentinel.state import Address, State
 from shardwright.modes.sentinel.topology import Topology
 from shardwright.server.replies import number

@@ -9,11 +9,11 @@ from __future__ import annotations
 import math
 from collections.abc import Collection
 
+from shardwright.members.replication.hand_over import Candidate, successor
+from shardwright.members.replication.older_replicas import engine_ranks
 from shardwright.model.plan import Configure, Failover, Phase, Until
 from shardwright.model.seat import Seat
 from shardwright.model.sentinel_steps import EndFailover
-from shardwright.modes.replication.hand_over import Candidate, successor
-from shardwright.modes.replication.older_replicas import engine_ranks
 from shardwright.modes.sentinel.state import State
 from shardwright.modes.sentinel.topology import PRIORITY, Topology
 from shardwright.server.temporary_settings import PREFERRED_REPLICA

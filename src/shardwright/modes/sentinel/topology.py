@@ -13,13 +13,13 @@ from dataclasses import dataclass, replace
 from types import MappingProxyType
 
 from shardwright.errors import Problem, SpecError
+from shardwright.members.replication.vanished_hosts import inventory_addresses
+from shardwright.members.settings.server_configuration import persistence_settings
 from shardwright.model.process import beside
 from shardwright.model.resize import NO_RESIZE, Resize
 from shardwright.model.seat import Seat
 from shardwright.model.server_modules import Module
 from shardwright.model.servers import HostSettings, Settings
-from shardwright.modes.replication.vanished_hosts import inventory_addresses
-from shardwright.modes.settings.server_configuration import persistence_settings
 from shardwright.server.file_defaults import file_defaults, sized_by_host
 from shardwright.spec.model import ClusterSpec, Product, SentinelSpec
 

@@ -1,6 +1,6 @@
 """What a changed inventory must not do to a running deployment: remove a server, or move a Sentinel. Pure.
 
-See `modes.replication.vanished_hosts`.
+See `members.replication.vanished_hosts`.
 """
 
 from __future__ import annotations
@@ -8,8 +8,8 @@ from __future__ import annotations
 from collections import defaultdict
 
 from shardwright.errors import PlanError
+from shardwright.members.replication.vanished_hosts import Vanished, hazard_of, refuse_running
 from shardwright.model.plan import Hazard
-from shardwright.modes.replication.vanished_hosts import Vanished, hazard_of, refuse_running
 from shardwright.modes.sentinel.state import Address, State
 from shardwright.modes.sentinel.topology import ANNOUNCED_IP, ANNOUNCED_PORT, Topology
 from shardwright.spec.checks.sentinel import PORT_DISTANCE

@@ -9,25 +9,25 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Iterable, Iterator
 
+from shardwright.members.replication.down_members import missing_names
+from shardwright.members.replication.resync_loop import link_hint, loop_findings
+from shardwright.members.replication.silence_remedies import remedy
+from shardwright.members.replication.stranded_replicas import stranded_findings, upgrade_hint
+from shardwright.members.replication.unsaved_copies import unsaved_findings
+from shardwright.members.replication.zones import TWO_SITES, outside_findings, primary_zone
+from shardwright.members.settings.capacity_findings import client_limits, full_memory
+from shardwright.members.settings.running_servers import failing_disks, running
 from shardwright.model.endpoint import host_port
 from shardwright.model.option_words import ENVIRONMENT
 from shardwright.model.report import Finding, MemberRow, Report, Severity, ShardRow
 from shardwright.model.seat import Seat
 from shardwright.model.slots import SlotSet
 from shardwright.model.wording import count
-from shardwright.modes.replication.down_members import missing_names
-from shardwright.modes.replication.resync_loop import link_hint, loop_findings
-from shardwright.modes.replication.silence_remedies import remedy
-from shardwright.modes.replication.stranded_replicas import stranded_findings, upgrade_hint
-from shardwright.modes.replication.unsaved_copies import unsaved_findings
-from shardwright.modes.replication.zones import TWO_SITES, outside_findings, primary_zone
 from shardwright.modes.sentinel.domain_losses import domain_losses
 from shardwright.modes.sentinel.forget_lost import strangers
 from shardwright.modes.sentinel.standalone import standalone_findings
 from shardwright.modes.sentinel.state import Address, ServerView, State, unreached
 from shardwright.modes.sentinel.topology import ANNOUNCED_IP, ANNOUNCED_PORT, Topology
-from shardwright.modes.settings.capacity_findings import client_limits, full_memory
-from shardwright.modes.settings.running_servers import failing_disks, running
 from shardwright.server.limits import replicas_to_write
 
 _GRAVEST_FIRST = (Severity.ERROR, Severity.WARNING, Severity.INFO, Severity.OK)

@@ -11,7 +11,7 @@ from tests.kit.fake_runs.effects import identity_of
 from tests.kit.fake_runs.site import FakeSession, FakeSite
 from tests.kit.fake_sentinels.transport import Transport
 
-from shardwright.modes.replication.control.last_writes import end_pause_of_stop
+from shardwright.members.replication.control.last_writes import end_pause_of_stop
 
 
 class SentinelSite(FakeSite):

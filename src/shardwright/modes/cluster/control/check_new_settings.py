@@ -7,6 +7,11 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
+from shardwright.members.replication.consent import require_consent
+from shardwright.members.run_context import RunContext
+from shardwright.members.settings.control.module_data import refuse_module_removal
+from shardwright.members.settings.restart_needs import needs_rewrite
+from shardwright.members.settings.setting_hazards import setting_hazards
 from shardwright.model.plan import Plan
 from shardwright.model.seat import Seat
 from shardwright.modes.cluster.control.observation.observe import read_state
@@ -15,11 +20,6 @@ from shardwright.modes.cluster.observed_copies import observed_copies
 from shardwright.modes.cluster.plan.lost_shards import is_restoring
 from shardwright.modes.cluster.plan.vanished_nodes import vanished_hazards
 from shardwright.modes.cluster.topology import Topology
-from shardwright.modes.replication.consent import require_consent
-from shardwright.modes.run_context import RunContext
-from shardwright.modes.settings.control.module_data import refuse_module_removal
-from shardwright.modes.settings.restart_needs import needs_rewrite
-from shardwright.modes.settings.setting_hazards import setting_hazards
 
 
 def refuse_harmful_settings(topology: Topology, running: Iterable[Seat], context: RunContext) -> list[Seat]:

@@ -12,11 +12,23 @@ from dataclasses import dataclass, field, replace
 from shardwright.engines.product import Capability
 from shardwright.errors import ApplyError, ShardwrightError
 from shardwright.interrupts import postponed
+from shardwright.members.applied_phases import PhaseRecord
+from shardwright.members.replication.control.blocked_servers import DROPPING_LIMIT, only_dropping
+from shardwright.members.replication.control.compare_replicas import (
+    ReplicaComparison,
+    compare_replicas,
+    differing_replicas,
+)
+from shardwright.members.replication.control.copy_buffers import with_buffer_hazards
+from shardwright.members.replication.control.server_work import ServerWork
+from shardwright.members.replication.stale_plan import refuse_stale_plan
+from shardwright.members.run_context import RunContext
+from shardwright.members.settings.control.module_data import refuse_restart_without_modules
+from shardwright.members.settings.restart_needs import refuse_upgrade_path
 from shardwright.model.endpoint import NodeId
 from shardwright.model.plan import Failover, Forget, Phase, Plan, Reset, Restart, Until, steps_of
 from shardwright.model.saved_plan import SavedPlan
 from shardwright.model.seat import Seat
-from shardwright.modes.applied_phases import PhaseRecord
 from shardwright.modes.cluster.control.migration.move_hazards import with_move_hazards
 from shardwright.modes.cluster.control.migration.redis_atomic_tasks import await_tasks
 from shardwright.modes.cluster.control.migration.valkey_atomic import await_running
@@ -40,18 +52,6 @@ from shardwright.modes.cluster.server_features import supports
 from shardwright.modes.cluster.state import ClusterState
 from shardwright.modes.cluster.survivors import held_above_copy
 from shardwright.modes.cluster.topology import Topology
-from shardwright.modes.replication.control.blocked_servers import DROPPING_LIMIT, only_dropping
-from shardwright.modes.replication.control.compare_replicas import (
-    ReplicaComparison,
-    compare_replicas,
-    differing_replicas,
-)
-from shardwright.modes.replication.control.copy_buffers import with_buffer_hazards
-from shardwright.modes.replication.control.server_work import ServerWork
-from shardwright.modes.replication.stale_plan import refuse_stale_plan
-from shardwright.modes.run_context import RunContext
-from shardwright.modes.settings.control.module_data import refuse_restart_without_modules
-from shardwright.modes.settings.restart_needs import refuse_upgrade_path
 from shardwright.waiting import STALL_LIMIT, Wait
 
 ROUNDS = 24

@@ -11,6 +11,11 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 
 from shardwright.errors import ShardwrightError
+from shardwright.members.drills.control.write_accounting import Client, Writer
+from shardwright.members.drills.control.writers import PREFIX, STEP_TRIPS, break_and_repair, read_back
+from shardwright.members.drills.findings import drill_findings, require_healthy
+from shardwright.members.replication.control.await_saved import await_saved, await_saved_for_proof
+from shardwright.members.run_context import RunContext
 from shardwright.model.drill import DrillKind, DrillOutcome, DrillTarget, ShardWrites
 from shardwright.model.plan import Failover, Phase, Until
 from shardwright.model.report import Finding
@@ -27,11 +32,6 @@ from shardwright.modes.cluster.election_times import failover_limit, node_timeou
 from shardwright.modes.cluster.shard_copies import leading_nodes, primary_of
 from shardwright.modes.cluster.state import ClusterState
 from shardwright.modes.cluster.topology import Shard, Topology
-from shardwright.modes.drills.control.write_accounting import Client, Writer
-from shardwright.modes.drills.control.writers import PREFIX, STEP_TRIPS, break_and_repair, read_back
-from shardwright.modes.drills.findings import drill_findings, require_healthy
-from shardwright.modes.replication.control.await_saved import await_saved, await_saved_for_proof
-from shardwright.modes.run_context import RunContext
 from shardwright.ports import Fault, Load
 
 

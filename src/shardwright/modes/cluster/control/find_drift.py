@@ -5,6 +5,9 @@ from __future__ import annotations
 from collections.abc import Mapping
 from dataclasses import replace
 
+from shardwright.members.run_context import RunContext
+from shardwright.members.security.control.read_users import read_users, with_other_password
+from shardwright.members.settings.control.monitor_clients import monitor_findings
 from shardwright.model.auth_state import AuthState
 from shardwright.model.seat import Seat
 from shardwright.modes.cluster.control.observation.observe import observe
@@ -15,9 +18,6 @@ from shardwright.modes.cluster.merge_views import merge_views
 from shardwright.modes.cluster.state import ClusterState
 from shardwright.modes.cluster.topology import Topology
 from shardwright.modes.cluster.verify.users import users
-from shardwright.modes.run_context import RunContext
-from shardwright.modes.security.control.read_users import read_users, with_other_password
-from shardwright.modes.settings.control.monitor_clients import monitor_findings
 from shardwright.server.host_drift import HostDrift
 from shardwright.server.logins import valid
 from shardwright.server.running_settings import readable_settings

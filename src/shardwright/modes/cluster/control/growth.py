@@ -9,6 +9,8 @@ from __future__ import annotations
 from collections.abc import Collection
 from dataclasses import replace
 
+from shardwright.members.replication.control.copy_buffers import with_buffer_hazards
+from shardwright.members.run_context import RunContext
 from shardwright.model.plan import Hazard
 from shardwright.model.seat import Seat
 from shardwright.model.servers import settings_on
@@ -23,8 +25,6 @@ from shardwright.modes.cluster.plan import plan
 from shardwright.modes.cluster.plan.reset import view_after_reset
 from shardwright.modes.cluster.state import ClusterState
 from shardwright.modes.cluster.topology import Topology
-from shardwright.modes.replication.control.copy_buffers import with_buffer_hazards
-from shardwright.modes.run_context import RunContext
 from shardwright.server.load import ServerLoad
 from shardwright.waiting import Wait
 

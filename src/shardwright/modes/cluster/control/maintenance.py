@@ -6,6 +6,13 @@ from collections.abc import Collection, Sequence
 from dataclasses import replace
 
 from shardwright.errors import ApplyError
+from shardwright.members.replication.control.await_saved import await_saved
+from shardwright.members.replication.control.compare_replicas import differing_replicas
+from shardwright.members.replication.control.disk_cause import LOOK_CLOSER
+from shardwright.members.replication.maintenance import Group, Member, safe_successors
+from shardwright.members.replication.roll import restart_limit
+from shardwright.members.run_context import RunContext
+from shardwright.members.settings.control.module_data import refuse_module_removal
 from shardwright.model.option_words import ENVIRONMENT
 from shardwright.model.plan import Failover, Hazard, Phase, Plan, Until
 from shardwright.model.progress import reporting
@@ -27,13 +34,6 @@ from shardwright.modes.cluster.observed_copies import observed_copies
 from shardwright.modes.cluster.shard_copies import leading_nodes
 from shardwright.modes.cluster.state import NodeState
 from shardwright.modes.cluster.topology import Topology
-from shardwright.modes.replication.control.await_saved import await_saved
-from shardwright.modes.replication.control.compare_replicas import differing_replicas
-from shardwright.modes.replication.control.disk_cause import LOOK_CLOSER
-from shardwright.modes.replication.maintenance import Group, Member, safe_successors
-from shardwright.modes.replication.roll import restart_limit
-from shardwright.modes.run_context import RunContext
-from shardwright.modes.settings.control.module_data import refuse_module_removal
 from shardwright.waiting import Wait
 
 

@@ -9,6 +9,24 @@ from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass, replace
 
 from shardwright.errors import ShardwrightError
+from shardwright.members.replication.control.await_saved import await_saved_for_proof
+from shardwright.members.replication.control.compare_replicas import (
+    ReplicaComparison,
+    differing_replicas,
+    replica_findings,
+)
+from shardwright.members.replication.control.copy_buffers import with_buffer_hazards
+from shardwright.members.replication.control.distance import distance
+from shardwright.members.replication.control.server_work import ServerWork
+from shardwright.members.replication.held_servers import RELEASE_LIMIT, still_held
+from shardwright.members.replication.stale_plan import refuse_stale_plan
+from shardwright.members.run_context import RunContext
+from shardwright.members.security.control.password_rotation import refused
+from shardwright.members.security.control.read_users import old_password_findings
+from shardwright.members.security.password_findings import standing_findings
+from shardwright.members.settings.control.module_data import refuse_module_removal
+from shardwright.members.settings.control.monitor_clients import monitor_findings
+from shardwright.members.settings.restart_needs import outdated_findings
 from shardwright.model.plan import Configure, Failover, Forget, Phase, Plan, Restart, Until, steps_of, worded
 from shardwright.model.price import Price
 from shardwright.model.progress import reporting
@@ -42,24 +60,6 @@ from shardwright.modes.cluster.shard_copies import leading_nodes
 from shardwright.modes.cluster.state import ClusterState
 from shardwright.modes.cluster.topology import Topology
 from shardwright.modes.cluster.verify import verify
-from shardwright.modes.replication.control.await_saved import await_saved_for_proof
-from shardwright.modes.replication.control.compare_replicas import (
-    ReplicaComparison,
-    differing_replicas,
-    replica_findings,
-)
-from shardwright.modes.replication.control.copy_buffers import with_buffer_hazards
-from shardwright.modes.replication.control.distance import distance
-from shardwright.modes.replication.control.server_work import ServerWork
-from shardwright.modes.replication.held_servers import RELEASE_LIMIT, still_held
-from shardwright.modes.replication.stale_plan import refuse_stale_plan
-from shardwright.modes.run_context import RunContext
-from shardwright.modes.security.control.password_rotation import refused
-from shardwright.modes.security.control.read_users import old_password_findings
-from shardwright.modes.security.password_findings import standing_findings
-from shardwright.modes.settings.control.module_data import refuse_module_removal
-from shardwright.modes.settings.control.monitor_clients import monitor_findings
-from shardwright.modes.settings.restart_needs import outdated_findings
 from shardwright.ports import Transport
 from shardwright.waiting import Wait
 

@@ -26,6 +26,11 @@ from __future__ import annotations
 
 from dataclasses import replace
 
+from shardwright.members.replication.consent import require_consent
+from shardwright.members.replication.older_replicas import refuse_older_replicas, refuse_stranding
+from shardwright.members.replication.takeover import takeover_hazards
+from shardwright.members.settings.resize import waiting_settings_phase
+from shardwright.members.settings.setting_hazards import setting_hazards
 from shardwright.model.hazard_kind import HazardKind
 from shardwright.model.plan import Hazard, Phase, Plan, steps_of
 from shardwright.modes.cluster.plan.allow_replica_migration import allow_replica_migration_phase
@@ -63,11 +68,6 @@ from shardwright.modes.cluster.plan.vanished_nodes import vanished_hazards
 from shardwright.modes.cluster.state import ClusterState
 from shardwright.modes.cluster.survivors import after_promotions
 from shardwright.modes.cluster.topology import Topology
-from shardwright.modes.replication.consent import require_consent
-from shardwright.modes.replication.older_replicas import refuse_older_replicas, refuse_stranding
-from shardwright.modes.replication.takeover import takeover_hazards
-from shardwright.modes.settings.resize import waiting_settings_phase
-from shardwright.modes.settings.setting_hazards import setting_hazards
 
 __all__ = ["Assignment", "assign", "plan", "require_consent", "still_settling"]
 

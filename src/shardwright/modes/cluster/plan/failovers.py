@@ -18,6 +18,8 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 
+from shardwright.members.replication.older_replicas import newer_members
+from shardwright.members.replication.zones import in_primary_zone
 from shardwright.model.plan import Failover, Phase, Until
 from shardwright.model.seat import Seat
 from shardwright.modes.cluster.domain_losses import failovers_for_majority
@@ -26,8 +28,6 @@ from shardwright.modes.cluster.even_primaries import even_failovers
 from shardwright.modes.cluster.plan.rolling_restart import RollingRestart
 from shardwright.modes.cluster.state import ClusterState
 from shardwright.modes.cluster.topology import Shard, Topology
-from shardwright.modes.replication.older_replicas import newer_members
-from shardwright.modes.replication.zones import in_primary_zone
 
 
 def failover_phases(topology: Topology, state: ClusterState, rolled: RollingRestart) -> tuple[Phase, ...]:

@@ -13,6 +13,8 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 
+from shardwright.members.replication.held_servers import awaits_first_copy
+from shardwright.members.settings.setting_trials import BYTES_A_SECOND
 from shardwright.model.hazard_kind import HazardKind
 from shardwright.model.plan import (
     AddSlots,
@@ -35,8 +37,6 @@ from shardwright.modes.cluster.plan.lost_shards import abandoned_restores
 from shardwright.modes.cluster.plan.slot_owners import Assignment
 from shardwright.modes.cluster.state import ClusterState, NodeState
 from shardwright.modes.cluster.topology import Topology
-from shardwright.modes.replication.held_servers import awaits_first_copy
-from shardwright.modes.settings.setting_trials import BYTES_A_SECOND
 from shardwright.server.temporary_settings import COPY_AT_ONCE, NO_ELECTIONS, NODE_TIMEOUT, TemporarySetting
 
 SEEDS = 3

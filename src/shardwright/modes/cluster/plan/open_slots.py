@@ -14,6 +14,7 @@ To lose no key, the keys of the slot are counted on all primaries first. Then th
 from __future__ import annotations
 
 from shardwright.errors import PlanError
+from shardwright.members.replication.recovery import PROMOTES
 from shardwright.model.endpoint import NodeId
 from shardwright.model.plan import Phase, Step, Until
 from shardwright.model.seat import Seat
@@ -22,7 +23,6 @@ from shardwright.model.slots import SlotSet
 from shardwright.model.wording import count
 from shardwright.modes.cluster.observation import Role
 from shardwright.modes.cluster.state import ClusterState, NodeState, OpenSlot
-from shardwright.modes.replication.recovery import PROMOTES
 
 
 def name_owners_phase(state: ClusterState) -> Phase | None:

@@ -9,6 +9,9 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from shardwright.errors import ObservationError, PlanError, ServersSilent
+from shardwright.members.replication.recopy import recopy_hint
+from shardwright.members.replication.recovery import PROMOTES
+from shardwright.members.replication.silence_remedies import refusal_hint, unreached
 from shardwright.model.plan import Configure, Failover, Plan
 from shardwright.model.slots import ALL_SLOTS
 from shardwright.model.wording import count
@@ -30,9 +33,6 @@ from shardwright.modes.cluster.survivors import (
     survivors,
 )
 from shardwright.modes.cluster.topology import Topology
-from shardwright.modes.replication.recopy import recopy_hint
-from shardwright.modes.replication.recovery import PROMOTES
-from shardwright.modes.replication.silence_remedies import refusal_hint, unreached
 from shardwright.server.limits import disk_hint
 
 

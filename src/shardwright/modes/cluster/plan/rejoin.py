@@ -8,6 +8,8 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
+from shardwright.members.replication.held_servers import is_held
+from shardwright.members.replication.older_replicas import refuse_older_replicas
 from shardwright.model.plan import Meet, Phase, Replicate, Until
 from shardwright.modes.cluster.observation import Role
 from shardwright.modes.cluster.plan.form import copy_seconds
@@ -16,8 +18,6 @@ from shardwright.modes.cluster.plan.release import release_steps, with_feeding
 from shardwright.modes.cluster.shard_copies import primary_of
 from shardwright.modes.cluster.state import ClusterState, NodeState
 from shardwright.modes.cluster.topology import Topology
-from shardwright.modes.replication.held_servers import is_held
-from shardwright.modes.replication.older_replicas import refuse_older_replicas
 
 
 def rejoin_phases(topology: Topology, state: ClusterState) -> tuple[Phase, ...]:

@@ -1,4 +1,4 @@
-"""Lets held servers feed replicas. See `modes.replication.held_servers`.
+"""Lets held servers feed replicas. See `members.replication.held_servers`.
 
 That is safe in every plan, because none is made while a replica has the last copy of a missing primary. Primaries are
 released before they get replicas. Replicas stay held until they have their copy, so that none of them counts as one.
@@ -9,13 +9,13 @@ from __future__ import annotations
 from collections.abc import Collection, Iterator, Sequence
 from dataclasses import replace
 
+from shardwright.members.replication.held_servers import COPY_DELAY, as_if_released, is_held
 from shardwright.model.plan import Configure, Phase, Replicate, Until, steps_of
 from shardwright.model.seat import Seat
 from shardwright.model.servers import settings_on
 from shardwright.modes.cluster.plan.slot_owners import Assignment
 from shardwright.modes.cluster.state import ClusterState, NodeState
 from shardwright.modes.cluster.topology import Topology
-from shardwright.modes.replication.held_servers import COPY_DELAY, as_if_released, is_held
 from shardwright.server.temporary_settings import COPY_AT_ONCE, COPY_ON_REQUEST
 
 

@@ -20,6 +20,8 @@ from __future__ import annotations
 from collections.abc import Collection, Iterator
 from dataclasses import replace
 
+from shardwright.members.replication.recopy import recopy_hazards
+from shardwright.members.replication.sync_memory import require_sync_memory
 from shardwright.model.endpoint import NodeId
 from shardwright.model.hazard_kind import HazardKind
 from shardwright.model.plan import Hazard, Phase, Reset, Until
@@ -33,8 +35,6 @@ from shardwright.modes.cluster.plan.lost_shards import is_restoring
 from shardwright.modes.cluster.state import ClusterState, NodeState
 from shardwright.modes.cluster.survivors import leftover_ids
 from shardwright.modes.cluster.topology import Topology
-from shardwright.modes.replication.recopy import recopy_hazards
-from shardwright.modes.replication.sync_memory import require_sync_memory
 
 
 def reset_phase(topology: Topology, state: ClusterState) -> tuple[Phase | None, tuple[Hazard, ...]]:

@@ -4,11 +4,11 @@ from __future__ import annotations
 
 from dataclasses import replace
 
+from shardwright.members.settings.setting_trials import buffer_steps
 from shardwright.model.plan import Configure, Phase, Until
 from shardwright.modes.cluster.merge_views import with_views
 from shardwright.modes.cluster.state import ClusterState
 from shardwright.modes.cluster.topology import Topology
-from shardwright.modes.settings.setting_trials import buffer_steps
 
 
 def buffers_phase(topology: Topology, state: ClusterState) -> tuple[Phase | None, ClusterState]:

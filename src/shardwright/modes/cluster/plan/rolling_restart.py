@@ -17,6 +17,13 @@ from __future__ import annotations
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 
+from shardwright.members.replication.downtime import LEAVE_RUNNING, hazards_without_successor, write_pause_hazard
+from shardwright.members.replication.hand_over import Candidate, successor
+from shardwright.members.replication.older_replicas import engine_ranks
+from shardwright.members.replication.roll import START_LIMIT, RollingShard, may_have_damaged_aof, restart_limit, roll
+from shardwright.members.replication.sync_memory import require_sync_memory
+from shardwright.members.replication.takeover import may_have_foreign_commands
+from shardwright.members.settings.restart_needs import needs_rewrite, require_upgrade_path
 from shardwright.model.plan import Failover, Hazard, Phase, Restart, Until
 from shardwright.model.seat import Seat
 from shardwright.model.wording import count
@@ -25,13 +32,6 @@ from shardwright.modes.cluster.plan.slot_owners import Assignment
 from shardwright.modes.cluster.resync_of import resync_of
 from shardwright.modes.cluster.state import ClusterState, NodeState
 from shardwright.modes.cluster.topology import Shard, Topology
-from shardwright.modes.replication.downtime import LEAVE_RUNNING, hazards_without_successor, write_pause_hazard
-from shardwright.modes.replication.hand_over import Candidate, successor
-from shardwright.modes.replication.older_replicas import engine_ranks
-from shardwright.modes.replication.roll import START_LIMIT, RollingShard, may_have_damaged_aof, restart_limit, roll
-from shardwright.modes.replication.sync_memory import require_sync_memory
-from shardwright.modes.replication.takeover import may_have_foreign_commands
-from shardwright.modes.settings.restart_needs import needs_rewrite, require_upgrade_path
 from shardwright.server.limits import replicas_to_write
 from shardwright.server.running_settings import table_of
 

@@ -14,6 +14,8 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
 
+from shardwright.members.settings.leftovers import lost_defaults
+from shardwright.members.settings.setting_trials import setting_phases, setting_steps, untried_settings
 from shardwright.model.plan import Configure, Phase, steps_of
 from shardwright.model.seat import Seat
 from shardwright.model.servers import settings_on
@@ -24,8 +26,6 @@ from shardwright.modes.cluster.plan.slot_owners import Assignment
 from shardwright.modes.cluster.spares import view_without_hold
 from shardwright.modes.cluster.state import ClusterState
 from shardwright.modes.cluster.topology import Topology
-from shardwright.modes.settings.leftovers import lost_defaults
-from shardwright.modes.settings.setting_trials import setting_phases, setting_steps, untried_settings
 
 
 def settings_phases(

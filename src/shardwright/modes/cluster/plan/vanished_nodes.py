@@ -1,9 +1,10 @@
-"""Finds the nodes of a cluster that its inventory no longer has. See `modes.replication.vanished_hosts`."""
+"""Finds the nodes of a cluster that its inventory no longer has. See `members.replication.vanished_hosts`."""
 
 from __future__ import annotations
 
 from dataclasses import replace
 
+from shardwright.members.replication.vanished_hosts import Vanished, hazard_of, refuse_running
 from shardwright.model.endpoint import NodeId
 from shardwright.model.hazard_kind import HazardKind
 from shardwright.model.plan import Hazard
@@ -12,7 +13,6 @@ from shardwright.modes.cluster.observation import Role
 from shardwright.modes.cluster.state import ClusterState, StrangerState
 from shardwright.modes.cluster.survivors import lost_owners
 from shardwright.modes.cluster.topology import Topology
-from shardwright.modes.replication.vanished_hosts import Vanished, hazard_of, refuse_running
 
 
 def vanished_nodes(topology: Topology, state: ClusterState) -> dict[NodeId, Vanished]:

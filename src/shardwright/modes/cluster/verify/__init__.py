@@ -9,6 +9,10 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
+from shardwright.members.replication.down_members import missing_names
+from shardwright.members.replication.unsaved_copies import unsaved_findings
+from shardwright.members.settings.capacity_findings import client_limits
+from shardwright.members.settings.running_servers import failing_disks, running
 from shardwright.model.report import Finding, Report, Severity
 from shardwright.modes.cluster.shard_rows import shard_rows, slots_elsewhere, spare_rows
 from shardwright.modes.cluster.spares import redirecting_spares, view_without_hold
@@ -22,10 +26,6 @@ from shardwright.modes.cluster.verify.membership import membership
 from shardwright.modes.cluster.verify.memory import memory
 from shardwright.modes.cluster.verify.ownership import lost_shards, ownership
 from shardwright.modes.cluster.verify.survival import survival
-from shardwright.modes.replication.down_members import missing_names
-from shardwright.modes.replication.unsaved_copies import unsaved_findings
-from shardwright.modes.settings.capacity_findings import client_limits
-from shardwright.modes.settings.running_servers import failing_disks, running
 
 __all__ = ["copies", "endpoints", "functions", "membership", "ownership", "verify"]
 

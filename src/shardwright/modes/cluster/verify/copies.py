@@ -4,16 +4,16 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
+from shardwright.members.replication.recopy import recopy_hint
+from shardwright.members.replication.resync_loop import link_hint, loop_findings
+from shardwright.members.replication.silence_remedies import remedies, remedy
+from shardwright.members.replication.stranded_replicas import can_copy, stranded_findings, upgrade_hint
 from shardwright.model.option_words import ENVIRONMENT
 from shardwright.model.report import Finding, Severity
 from shardwright.modes.cluster.replication_histories import lacks_keys
 from shardwright.modes.cluster.shard_copies import lag_of, primary_of
 from shardwright.modes.cluster.state import ClusterState, NodeState
 from shardwright.modes.cluster.topology import Shard, Topology
-from shardwright.modes.replication.recopy import recopy_hint
-from shardwright.modes.replication.resync_loop import link_hint, loop_findings
-from shardwright.modes.replication.silence_remedies import remedies, remedy
-from shardwright.modes.replication.stranded_replicas import can_copy, stranded_findings, upgrade_hint
 
 LAG_LIMIT = 10 * 1024 * 1024
 """Bytes that a replica may lag behind.

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
+from shardwright.members.replication.silence_remedies import remedy
 from shardwright.model.option_words import ENVIRONMENT
 from shardwright.model.report import Finding, Severity
 from shardwright.model.wording import listed
@@ -13,7 +14,6 @@ from shardwright.modes.cluster.spares import redirecting_spares, silent_spare
 from shardwright.modes.cluster.state import ClusterState, StrangerState
 from shardwright.modes.cluster.survivors import heir_of
 from shardwright.modes.cluster.topology import Topology
-from shardwright.modes.replication.silence_remedies import remedy
 
 
 def membership(topology: Topology, state: ClusterState) -> Iterator[Finding]:

@@ -7,11 +7,11 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
+from shardwright.members.settings.capacity_findings import KEEPS_ALL, POLICY, full_memory
 from shardwright.model.report import Finding, Severity
 from shardwright.modes.cluster.observation import Role
 from shardwright.modes.cluster.state import ClusterState
 from shardwright.modes.cluster.topology import Topology
-from shardwright.modes.settings.capacity_findings import KEEPS_ALL, POLICY, full_memory
 from shardwright.server.limits import memory_limit
 
 

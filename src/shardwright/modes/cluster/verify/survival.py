@@ -13,6 +13,9 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import replace
 
+from shardwright.members.replication.failure_levels import LEVELS, Label, labelled_levels
+from shardwright.members.replication.older_replicas import newer_members
+from shardwright.members.replication.zones import TWO_SITES, ZoneLoss, losses_text, outside_findings, primary_zone
 from shardwright.model.option_words import ENVIRONMENT
 from shardwright.model.report import Finding, Severity
 from shardwright.model.seat import Seat
@@ -21,9 +24,6 @@ from shardwright.modes.cluster.shard_copies import electable_copies, leading_nod
 from shardwright.modes.cluster.state import ClusterState
 from shardwright.modes.cluster.topology import Topology
 from shardwright.modes.cluster.two_zones import is_in_one_zone, with_mixed_zones
-from shardwright.modes.replication.failure_levels import LEVELS, Label, labelled_levels
-from shardwright.modes.replication.older_replicas import newer_members
-from shardwright.modes.replication.zones import TWO_SITES, ZoneLoss, losses_text, outside_findings, primary_zone
 from shardwright.server.limits import replicas_to_write
 
 

@@ -4,11 +4,11 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterator
 
+from shardwright.members.security.user_findings import Told, exposed, unread, user_findings
 from shardwright.model.report import Finding
 from shardwright.model.seat import Seat
 from shardwright.modes.cluster.state import ClusterState
 from shardwright.modes.cluster.topology import Topology
-from shardwright.modes.security.user_findings import Told, exposed, unread, user_findings
 from shardwright.spec.model import Security
 
 

@@ -5,10 +5,10 @@ from __future__ import annotations
 import re
 
 from shardwright.engines.acl_roles import grants
+from shardwright.members.run_context import RunContext
 from shardwright.model.auth_state import DEFAULT
 from shardwright.model.seat import Seat
 from shardwright.model.wire import Command, Silence
-from shardwright.modes.run_context import RunContext
 from shardwright.modes.sentinel.parsing import LIST_USERS, parse_users
 from shardwright.modes.sentinel.sentinel_users import sentinel_login
 from shardwright.server.greeting_ban import HELLO, ban_greetings, lift_ban

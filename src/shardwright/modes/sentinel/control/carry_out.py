@@ -13,6 +13,22 @@ from dataclasses import dataclass, replace
 
 from shardwright.errors import ApplyError
 from shardwright.interrupts import postponed
+from shardwright.members.phase_frame import timed_out
+from shardwright.members.replication.control.await_saved import await_saved
+from shardwright.members.replication.control.disk_cause import LOOK_CLOSER, disk_cause
+from shardwright.members.replication.control.restart import restart, restart_error
+from shardwright.members.replication.control.save_files import rewrite_aofs, save_snapshots
+from shardwright.members.replication.control.server_work import ServerWork
+from shardwright.members.replication.control.stopped_servers import DOWN_LIMIT
+from shardwright.members.replication.nat import NAT_HINT
+from shardwright.members.replication.resync_loop import loop_cause
+from shardwright.members.replication.stranded_replicas import RELINK_LIMIT, stranded_cause
+from shardwright.members.run_context import RunContext
+from shardwright.members.settings.control.read_restart_needs import RestartNeeds
+from shardwright.members.settings.control.shrink_files import await_fitting_data, shrink_files
+from shardwright.members.settings.control.watch_first_server import SettingsTrial
+from shardwright.members.settings.evictions import shrink_phase
+from shardwright.members.settings.leftovers import leftovers
 from shardwright.model.endpoint import host_port
 from shardwright.model.plan import Configure, Failover, Phase, Restart, Step, Until
 from shardwright.model.progress import PhaseProgress
@@ -20,17 +36,6 @@ from shardwright.model.seat import Seat
 from shardwright.model.sentinel_steps import Detach, EndFailover, Monitor, StopMonitoring
 from shardwright.model.wire import Command, ReplyError, Silence
 from shardwright.model.wording import count
-from shardwright.modes.phase_frame import timed_out
-from shardwright.modes.replication.control.await_saved import await_saved
-from shardwright.modes.replication.control.disk_cause import LOOK_CLOSER, disk_cause
-from shardwright.modes.replication.control.restart import restart, restart_error
-from shardwright.modes.replication.control.save_files import rewrite_aofs, save_snapshots
-from shardwright.modes.replication.control.server_work import ServerWork
-from shardwright.modes.replication.control.stopped_servers import DOWN_LIMIT
-from shardwright.modes.replication.nat import NAT_HINT
-from shardwright.modes.replication.resync_loop import loop_cause
-from shardwright.modes.replication.stranded_replicas import RELINK_LIMIT, stranded_cause
-from shardwright.modes.run_context import RunContext
 from shardwright.modes.sentinel.commands import commands
 from shardwright.modes.sentinel.control.fail_over import send_failover
 from shardwright.modes.sentinel.control.observe import TIMEOUT, observe
@@ -39,11 +44,6 @@ from shardwright.modes.sentinel.phase_ends import awaited, excused_replicas, unm
 from shardwright.modes.sentinel.sentinel_users import sent_login
 from shardwright.modes.sentinel.state import State, unlinked
 from shardwright.modes.sentinel.topology import PRIORITY, Topology
-from shardwright.modes.settings.control.read_restart_needs import RestartNeeds
-from shardwright.modes.settings.control.shrink_files import await_fitting_data, shrink_files
-from shardwright.modes.settings.control.watch_first_server import SettingsTrial
-from shardwright.modes.settings.evictions import shrink_phase
-from shardwright.modes.settings.leftovers import leftovers
 from shardwright.server.commands import REWRITE_CONFIGURATION
 from shardwright.server.error_replies import RefusalReason, reason_of
 from shardwright.server.temporary_settings import SAVED_BY_SENTINELS

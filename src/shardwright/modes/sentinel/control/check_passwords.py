@@ -4,15 +4,15 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
 
+from shardwright.members.run_context import RunContext
+from shardwright.members.security.control.password_rotation import Rotation, Survey
+from shardwright.members.security.control.read_users import old_password_findings, read_users, with_other_password
+from shardwright.members.security.password_findings import standing_findings
+from shardwright.members.security.user_findings import Told, administrators, exposed, unread, user_findings
+from shardwright.members.security.wide_rights import hello_publishers
 from shardwright.model.auth_state import DEFAULT, AuthState
 from shardwright.model.report import Finding, Severity
 from shardwright.model.seat import Seat
-from shardwright.modes.run_context import RunContext
-from shardwright.modes.security.control.password_rotation import Rotation, Survey
-from shardwright.modes.security.control.read_users import old_password_findings, read_users, with_other_password
-from shardwright.modes.security.password_findings import standing_findings
-from shardwright.modes.security.user_findings import Told, administrators, exposed, unread, user_findings
-from shardwright.modes.security.wide_rights import hello_publishers
 from shardwright.modes.sentinel.control.open_sentinels import still_closed
 from shardwright.modes.sentinel.control.sentinel_passwords import read_sentinels
 from shardwright.modes.sentinel.sentinel_users import sent_login, sentinel_login

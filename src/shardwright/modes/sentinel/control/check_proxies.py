@@ -8,11 +8,11 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
+from shardwright.members.run_context import RunContext
 from shardwright.model.report import Finding, Severity
 from shardwright.model.seat import Seat
 from shardwright.model.wire import ReplyError, Silence
 from shardwright.model.wording import count
-from shardwright.modes.run_context import RunContext
 from shardwright.modes.sentinel.state import State
 from shardwright.modes.sentinel.topology import Topology
 from shardwright.ports import Answer, Transport

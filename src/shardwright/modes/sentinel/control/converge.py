@@ -11,24 +11,26 @@ from dataclasses import dataclass, replace
 from itertools import count
 
 from shardwright.errors import ApplyError
-from shardwright.model.hazard_kind import HazardKind
-from shardwright.model.plan import Failover, ForceFullResync, Plan, steps_of
-from shardwright.model.saved_plan import SavedPlan
-from shardwright.model.seat import Seat
-from shardwright.modes.replication.consent import require_consent
-from shardwright.modes.replication.control.await_saved import await_saved_for_proof
-from shardwright.modes.replication.control.blocked_servers import DROPPING_LIMIT, only_dropping
-from shardwright.modes.replication.control.compare_replicas import (
+from shardwright.members.replication.consent import require_consent
+from shardwright.members.replication.control.await_saved import await_saved_for_proof
+from shardwright.members.replication.control.blocked_servers import DROPPING_LIMIT, only_dropping
+from shardwright.members.replication.control.compare_replicas import (
     ReplicaComparison,
     compare_replicas,
     differing_replicas,
 )
-from shardwright.modes.replication.control.copy_buffers import with_buffer_hazards
-from shardwright.modes.replication.control.server_work import ServerWork
-from shardwright.modes.replication.held_servers import RELEASE_LIMIT, still_held
-from shardwright.modes.replication.stale_plan import refuse_unreviewed
-from shardwright.modes.replication.stranded_replicas import RELINK_LIMIT
-from shardwright.modes.run_context import RunContext
+from shardwright.members.replication.control.copy_buffers import with_buffer_hazards
+from shardwright.members.replication.control.server_work import ServerWork
+from shardwright.members.replication.held_servers import RELEASE_LIMIT, still_held
+from shardwright.members.replication.stale_plan import refuse_unreviewed
+from shardwright.members.replication.stranded_replicas import RELINK_LIMIT
+from shardwright.members.run_context import RunContext
+from shardwright.members.settings.control.module_data import refuse_restart_without_modules
+from shardwright.members.settings.restart_needs import refuse_upgrade_path
+from shardwright.model.hazard_kind import HazardKind
+from shardwright.model.plan import Failover, ForceFullResync, Plan, steps_of
+from shardwright.model.saved_plan import SavedPlan
+from shardwright.model.seat import Seat
 from shardwright.modes.sentinel.choose_primary import left_to_sentinels
 from shardwright.modes.sentinel.control.carry_out import PhaseRunner
 from shardwright.modes.sentinel.control.observe import observe, with_clients
@@ -47,8 +49,6 @@ from shardwright.modes.sentinel.state import (
     unsettled,
 )
 from shardwright.modes.sentinel.topology import Topology
-from shardwright.modes.settings.control.module_data import refuse_restart_without_modules
-from shardwright.modes.settings.restart_needs import refuse_upgrade_path
 from shardwright.waiting import STALL_LIMIT, Wait
 
 ROUNDS = 12

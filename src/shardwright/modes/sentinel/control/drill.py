@@ -10,15 +10,22 @@ from contextlib import closing
 from dataclasses import replace
 
 from shardwright.errors import ShardwrightError
+from shardwright.members.drills.control.write_accounting import MemberClient, Writer
+from shardwright.members.drills.control.writers import (
+    PREFIX,
+    STEP_TRIPS,
+    TTL,
+    break_and_repair,
+    call_seconds,
+    read_back,
+)
+from shardwright.members.drills.findings import drill_findings, require_healthy
+from shardwright.members.replication.control.await_saved import await_saved_for_proof
+from shardwright.members.replication.control.distance import distance
+from shardwright.members.run_context import RunContext
 from shardwright.model.drill import DrillOutcome, DrillTarget
 from shardwright.model.report import Finding, Report
-from shardwright.modes.drills.control.write_accounting import MemberClient, Writer
-from shardwright.modes.drills.control.writers import PREFIX, STEP_TRIPS, TTL, break_and_repair, call_seconds, read_back
-from shardwright.modes.drills.findings import drill_findings, require_healthy
 from shardwright.modes.mode import DrillOrder
-from shardwright.modes.replication.control.await_saved import await_saved_for_proof
-from shardwright.modes.replication.control.distance import distance
-from shardwright.modes.run_context import RunContext
 from shardwright.modes.sentinel.control.converge import await_whole, converge
 from shardwright.modes.sentinel.control.observe import observe
 from shardwright.modes.sentinel.drill import choose

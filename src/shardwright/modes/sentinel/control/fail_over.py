@@ -23,11 +23,11 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable
 
 from shardwright.interrupts import postponed
+from shardwright.members.run_context import RunContext
 from shardwright.model.plan import Failover
 from shardwright.model.progress import Moment, ProgressEvent
 from shardwright.model.seat import Seat
 from shardwright.model.wire import Answer, Command, ReplyError, Silence
-from shardwright.modes.run_context import RunContext
 from shardwright.modes.sentinel.commands import fail_over, follow, shorten_pause, step_down
 from shardwright.modes.sentinel.control.ban_greetings import GreetingBan
 from shardwright.modes.sentinel.control.greetings import Greetings

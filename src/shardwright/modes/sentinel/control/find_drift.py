@@ -7,16 +7,16 @@ from __future__ import annotations
 
 from dataclasses import replace
 
+from shardwright.members.run_context import RunContext
+from shardwright.members.settings.control.monitor_clients import monitor_findings
+from shardwright.members.settings.server_drift import as_drift, drift_findings, in_order, server_differences
 from shardwright.model.drift import Drift, Fix, Truth
 from shardwright.model.report import Report, Severity
-from shardwright.modes.run_context import RunContext
 from shardwright.modes.sentinel.control.check_passwords import check_passwords
 from shardwright.modes.sentinel.control.observe import observe
 from shardwright.modes.sentinel.control.read_restart_needs import RestartNeeds
 from shardwright.modes.sentinel.topology import Topology
 from shardwright.modes.sentinel.verify import DEPLOY, verify
-from shardwright.modes.settings.control.monitor_clients import monitor_findings
-from shardwright.modes.settings.server_drift import as_drift, drift_findings, in_order, server_differences
 from shardwright.server.host_drift import HostDrift
 from shardwright.server.running_settings import readable_settings
 

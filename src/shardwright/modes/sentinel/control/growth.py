@@ -8,11 +8,11 @@ from __future__ import annotations
 from collections.abc import Collection
 from dataclasses import replace
 
+from shardwright.members.replication.control.copy_buffers import with_buffer_hazards
+from shardwright.members.run_context import RunContext
 from shardwright.model.plan import Hazard
 from shardwright.model.seat import Seat
 from shardwright.model.servers import settings_on
-from shardwright.modes.replication.control.copy_buffers import with_buffer_hazards
-from shardwright.modes.run_context import RunContext
 from shardwright.modes.sentinel.control import sentinel_passwords
 from shardwright.modes.sentinel.control.observe import observe
 from shardwright.modes.sentinel.control.read_restart_needs import restart_needs

@@ -9,9 +9,9 @@ from __future__ import annotations
 import re
 from dataclasses import dataclass, field
 
+from shardwright.members.run_context import RunContext
 from shardwright.model.seat import Seat
 from shardwright.model.wire import Answer, Command, Silence
-from shardwright.modes.run_context import RunContext
 from shardwright.modes.sentinel.commands import let_writes_through
 from shardwright.server.commands import RELEASE_WRITES
 from shardwright.waiting import Wait

@@ -6,16 +6,18 @@ from collections.abc import Collection, Sequence
 from dataclasses import replace
 
 from shardwright.errors import ApplyError
+from shardwright.members.replication.control.await_saved import await_saved
+from shardwright.members.replication.control.compare_replicas import differing_replicas
+from shardwright.members.replication.control.disk_cause import LOOK_CLOSER
+from shardwright.members.replication.maintenance import Group, Member, safe_successors
+from shardwright.members.replication.roll import restart_limit
+from shardwright.members.replication.zones import in_primary_zone
+from shardwright.members.run_context import RunContext
+from shardwright.members.settings.control.module_data import refuse_module_removal
+from shardwright.members.settings.control.read_restart_needs import RestartNeeds
 from shardwright.model.hazard_kind import HazardKind
 from shardwright.model.plan import Configure, Failover, Hazard, Phase, Plan, Until
 from shardwright.model.seat import Seat
-from shardwright.modes.replication.control.await_saved import await_saved
-from shardwright.modes.replication.control.compare_replicas import differing_replicas
-from shardwright.modes.replication.control.disk_cause import LOOK_CLOSER
-from shardwright.modes.replication.maintenance import Group, Member, safe_successors
-from shardwright.modes.replication.roll import restart_limit
-from shardwright.modes.replication.zones import in_primary_zone
-from shardwright.modes.run_context import RunContext
 from shardwright.modes.sentinel.before_kill import plan_before_kill
 from shardwright.modes.sentinel.control.carry_out import PhaseRunner
 from shardwright.modes.sentinel.control.check_proxies import await_proxies
@@ -26,8 +28,6 @@ from shardwright.modes.sentinel.plan import refuse_silent
 from shardwright.modes.sentinel.state import incomplete, undemoted, unsettled
 from shardwright.modes.sentinel.switchover import PREFERRED, SETTLE_LIMIT, cleanup_phase, switchover_phases
 from shardwright.modes.sentinel.topology import PRIORITY, Topology
-from shardwright.modes.settings.control.module_data import refuse_module_removal
-from shardwright.modes.settings.control.read_restart_needs import RestartNeeds
 
 
 class SentinelMaintenance:

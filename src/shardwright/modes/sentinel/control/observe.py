@@ -6,6 +6,8 @@ from collections.abc import Mapping, Sequence
 from dataclasses import replace
 
 from shardwright.errors import ObservationError
+from shardwright.members.settings.control.read_clients import loads_with_clients
+from shardwright.members.settings.restart_needs import ZONE
 from shardwright.model.seat import Seat
 from shardwright.model.wire import Silence
 from shardwright.modes.sentinel.leaving import without_departed
@@ -21,8 +23,6 @@ from shardwright.modes.sentinel.parsing import (
 )
 from shardwright.modes.sentinel.state import SentinelView, ServerView, State
 from shardwright.modes.sentinel.topology import ANNOUNCED_IP, ANNOUNCED_PORT, Topology
-from shardwright.modes.settings.control.read_clients import loads_with_clients
-from shardwright.modes.settings.restart_needs import ZONE
 from shardwright.ports import Answer, Command, Transport
 from shardwright.server.error_replies import silence_reason
 from shardwright.server.file_defaults import FILE_DEFAULTS

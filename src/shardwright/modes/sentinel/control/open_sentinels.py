@@ -7,9 +7,9 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
+from shardwright.members.security.control.password_rotation import Rotation
 from shardwright.model.auth_state import DEFAULT
 from shardwright.model.seat import Seat
-from shardwright.modes.security.control.password_rotation import Rotation
 from shardwright.modes.sentinel.sentinel_users import needs_no_password
 from shardwright.server.accounts import User
 from shardwright.server.logins import listed_users

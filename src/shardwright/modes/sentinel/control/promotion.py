@@ -6,12 +6,13 @@ from collections.abc import Iterator
 from contextlib import contextmanager, suppress
 
 from shardwright.interrupts import postponed
+from shardwright.members.phase_frame import timed_out
+from shardwright.members.replication.held_servers import COPY_DELAY, is_held, is_unsynced
+from shardwright.members.run_context import RunContext
+from shardwright.members.settings.control.read_restart_needs import RestartNeeds
 from shardwright.model.plan import Phase, Promote, Replicate, Until
 from shardwright.model.seat import Seat
 from shardwright.model.wire import Silence, refusal_of
-from shardwright.modes.phase_frame import timed_out
-from shardwright.modes.replication.held_servers import COPY_DELAY, is_held, is_unsynced
-from shardwright.modes.run_context import RunContext
 from shardwright.modes.sentinel.commands import fail_over, set_option
 from shardwright.modes.sentinel.control.carry_out import PhaseRunner
 from shardwright.modes.sentinel.control.observe import TIMEOUT, observe
@@ -21,7 +22,6 @@ from shardwright.modes.sentinel.rejoin import rejoin_phases
 from shardwright.modes.sentinel.state import Address, State, Watch
 from shardwright.modes.sentinel.switchover import PREFERRED
 from shardwright.modes.sentinel.topology import PRIORITY, Topology
-from shardwright.modes.settings.control.read_restart_needs import RestartNeeds
 from shardwright.ports import Transport
 from shardwright.server.commands import config_set
 from shardwright.server.replies import Unreadable, number

@@ -5,23 +5,23 @@ from __future__ import annotations
 from collections.abc import Collection
 from dataclasses import dataclass, replace
 
-from shardwright.model.process import seat_name
-from shardwright.model.seat import Seat
-from shardwright.model.start_state import StartState
-from shardwright.modes.run_context import RunContext
-from shardwright.modes.sentinel.control.observe import observe
-from shardwright.modes.sentinel.control.open_sentinels import still_closed
-from shardwright.modes.sentinel.state import SentinelView, State
-from shardwright.modes.sentinel.topology import Topology
-from shardwright.modes.settings.control import read_restart_needs as shared
-from shardwright.modes.settings.due_defaults import due_by_host
-from shardwright.modes.settings.resize import resize_of
-from shardwright.modes.settings.restart_needs import (
+from shardwright.members.run_context import RunContext
+from shardwright.members.settings.control import read_restart_needs as shared
+from shardwright.members.settings.due_defaults import due_by_host
+from shardwright.members.settings.resize import resize_of
+from shardwright.members.settings.restart_needs import (
     has_wanted_version,
     is_same_process,
     reasons_by_binary,
     reasons_by_view,
 )
+from shardwright.model.process import seat_name
+from shardwright.model.seat import Seat
+from shardwright.model.start_state import StartState
+from shardwright.modes.sentinel.control.observe import observe
+from shardwright.modes.sentinel.control.open_sentinels import still_closed
+from shardwright.modes.sentinel.state import SentinelView, State
+from shardwright.modes.sentinel.topology import Topology
 
 NEW_CERTIFICATE = ("it reads its new certificate at the start",)
 NEW_TLS = ("it reads its new TLS settings at the start",)

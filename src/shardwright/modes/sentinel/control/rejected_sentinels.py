@@ -8,17 +8,17 @@ from __future__ import annotations
 
 from dataclasses import replace
 
+from shardwright.members.run_context import RunContext
+from shardwright.members.settings.restart_needs import refuse_upgrade_path
 from shardwright.model.plan import Phase
 from shardwright.model.saved_plan import SavedPlan
 from shardwright.model.seat import Seat
-from shardwright.modes.run_context import RunContext
 from shardwright.modes.sentinel.control.carry_out import PhaseRunner
 from shardwright.modes.sentinel.control.observe import observe
 from shardwright.modes.sentinel.control.read_restart_needs import restart_needs
 from shardwright.modes.sentinel.rolling_restart import restart_phase
 from shardwright.modes.sentinel.state import State
 from shardwright.modes.sentinel.topology import Topology
-from shardwright.modes.settings.restart_needs import refuse_upgrade_path
 
 
 def forecast(topology: Topology, state: State, context: RunContext) -> tuple[tuple[Phase, ...], State]:

@@ -7,6 +7,20 @@ from dataclasses import dataclass, replace
 from typing import Any
 
 from shardwright.errors import ShardwrightError
+from shardwright.members.replication.consent import require_consent
+from shardwright.members.replication.control.await_saved import await_saved_for_proof
+from shardwright.members.replication.control.compare_replicas import (
+    ReplicaComparison,
+    differing_replicas,
+    replica_findings,
+)
+from shardwright.members.replication.control.copy_buffers import with_buffer_hazards
+from shardwright.members.replication.control.large_keys import large_key_findings
+from shardwright.members.replication.stale_plan import unreviewed
+from shardwright.members.run_context import RunContext
+from shardwright.members.settings.control.module_data import refuse_module_removal
+from shardwright.members.settings.control.monitor_clients import monitor_findings
+from shardwright.members.settings.restart_needs import needs_rewrite, outdated_findings
 from shardwright.model.plan import Phase, Plan, worded
 from shardwright.model.price import Price
 from shardwright.model.progress import reporting
@@ -14,17 +28,6 @@ from shardwright.model.report import Finding, Report
 from shardwright.model.saved_plan import SavedPlan, digest
 from shardwright.model.seat import Seat
 from shardwright.modes.mode import DrillOrder
-from shardwright.modes.replication.consent import require_consent
-from shardwright.modes.replication.control.await_saved import await_saved_for_proof
-from shardwright.modes.replication.control.compare_replicas import (
-    ReplicaComparison,
-    differing_replicas,
-    replica_findings,
-)
-from shardwright.modes.replication.control.copy_buffers import with_buffer_hazards
-from shardwright.modes.replication.control.large_keys import large_key_findings
-from shardwright.modes.replication.stale_plan import unreviewed
-from shardwright.modes.run_context import RunContext
 from shardwright.modes.sentinel.control import rejected_sentinels, sentinel_passwords
 from shardwright.modes.sentinel.control.check_passwords import check_passwords
 from shardwright.modes.sentinel.control.check_proxies import await_proxies, check_proxies
@@ -48,9 +51,6 @@ from shardwright.modes.sentinel.state import State, incomplete
 from shardwright.modes.sentinel.topology import Topology
 from shardwright.modes.sentinel.vanished_servers import vanished_hazards
 from shardwright.modes.sentinel.verify import verify
-from shardwright.modes.settings.control.module_data import refuse_module_removal
-from shardwright.modes.settings.control.monitor_clients import monitor_findings
-from shardwright.modes.settings.restart_needs import needs_rewrite, outdated_findings
 
 
 @dataclass(frozen=True, slots=True)

@@ -6,10 +6,10 @@ tells the Sentinels. So no other server may have data or a role, and no Sentinel
 
 from __future__ import annotations
 
+from shardwright.members.run_context import RunContext
 from shardwright.model.plan import Phase, Until
 from shardwright.model.seat import Seat
 from shardwright.model.sentinel_steps import StopMonitoring
-from shardwright.modes.run_context import RunContext
 from shardwright.modes.sentinel.control.carry_out import PhaseRunner
 from shardwright.modes.sentinel.control.converge import await_settled
 from shardwright.modes.sentinel.control.observe import observe

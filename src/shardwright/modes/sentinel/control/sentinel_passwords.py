@@ -11,6 +11,10 @@ from dataclasses import dataclass, replace
 
 from shardwright.engines.acl_roles import Role
 from shardwright.errors import ApplyError
+from shardwright.members.run_context import RunContext
+from shardwright.members.security.control.password_rotation import Rotation, Survey, refused
+from shardwright.members.security.control.save_users import save_users
+from shardwright.members.security.password_phases import can_use_later
 from shardwright.model.auth_state import DEFAULT, OPERATOR, STAND_IN, AuthState, Credential
 from shardwright.model.hazard_kind import HazardKind
 from shardwright.model.plan import Hazard, Phase, Until, steps_of
@@ -18,10 +22,6 @@ from shardwright.model.seat import Seat
 from shardwright.model.security_steps import AdmitPassword, LimitUsers, RetirePassword, SetUsers, UsePassword
 from shardwright.model.sentinel_steps import TellPassword
 from shardwright.model.wire import Reply, ReplyError, Silence, refusal_of
-from shardwright.modes.run_context import RunContext
-from shardwright.modes.security.control.password_rotation import Rotation, Survey, refused
-from shardwright.modes.security.control.save_users import save_users
-from shardwright.modes.security.password_phases import can_use_later
 from shardwright.modes.sentinel.commands import PASSWORDS_ASKED, SAVE_SENTINEL, password_commands
 from shardwright.modes.sentinel.control.open_sentinels import still_closed
 from shardwright.modes.sentinel.sentinel_users import sent_login, sentinel_login, sentinel_standing

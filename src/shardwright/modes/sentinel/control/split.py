@@ -7,10 +7,10 @@ from __future__ import annotations
 
 from collections.abc import Collection
 
+from shardwright.members.replication.recovery import RAISE_EPOCHS, SERVICE_LIMIT
+from shardwright.members.run_context import RunContext
 from shardwright.model.plan import Configure, Phase, RaiseEpoch, Until
 from shardwright.model.seat import Seat
-from shardwright.modes.replication.recovery import RAISE_EPOCHS, SERVICE_LIMIT
-from shardwright.modes.run_context import RunContext
 from shardwright.modes.sentinel.control.epochs import LEAD, gain_lead, save_epochs
 from shardwright.modes.sentinel.control.observe import TIMEOUT, observe
 from shardwright.modes.sentinel.state import Address, State

@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
+from shardwright.members.replication.primary_findings import WRITE_SETTINGS, primary_findings
+from shardwright.members.run_context import RunContext
+from shardwright.members.security.control.members_behind import with_members_behind
 from shardwright.model.report import Report
-from shardwright.modes.replication.primary_findings import WRITE_SETTINGS, primary_findings
-from shardwright.modes.run_context import RunContext
-from shardwright.modes.security.control.members_behind import with_members_behind
 from shardwright.modes.sentinel.control.check_passwords import check_passwords
 from shardwright.modes.sentinel.control.check_proxies import check_proxies
 from shardwright.modes.sentinel.control.observe import observe

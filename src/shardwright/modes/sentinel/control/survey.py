@@ -5,9 +5,9 @@ from __future__ import annotations
 from contextlib import suppress
 
 from shardwright.errors import ObservationError
-from shardwright.modes.replication.control.survey import look_at_copies
-from shardwright.modes.replication.survey import ReadDisks, ShardSurvey
-from shardwright.modes.run_context import RunContext
+from shardwright.members.replication.control.survey import look_at_copies
+from shardwright.members.replication.survey import ReadDisks, ShardSurvey
+from shardwright.members.run_context import RunContext
 from shardwright.modes.sentinel.control.observe import observe
 from shardwright.modes.sentinel.observed_copies import observed_copies
 from shardwright.modes.sentinel.survey import survey_shard

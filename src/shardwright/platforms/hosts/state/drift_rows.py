@@ -2,7 +2,7 @@
 
 `changes` decides what differs, so the report always agrees with what a deploy would change. Two comparisons are made
 elsewhere: the lines of configuration files (`server.config_lines`), because that needs the text of the files, and
-whether a server needs a restart (`modes.settings.restart_needs`), because only the running server can tell.
+whether a server needs a restart (`members.settings.restart_needs`), because only the running server can tell.
 """
 
 from __future__ import annotations

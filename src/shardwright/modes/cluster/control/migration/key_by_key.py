@@ -28,6 +28,8 @@ from math import ceil
 
 from shardwright.errors import ObservationError
 from shardwright.interrupts import postponed
+from shardwright.members.replication.control.bandwidth import BURST, BandwidthLimit
+from shardwright.members.replication.control.distance import far_servers, with_breaks, without_breaks
 from shardwright.model.endpoint import NodeId
 from shardwright.model.login import Login
 from shardwright.model.progress import Moment, Progress, ProgressEvent
@@ -52,8 +54,6 @@ from shardwright.modes.cluster.control.migration.replication_watch import ASK_LI
 from shardwright.modes.cluster.control.migration.valkey_atomic import migrate_atomically
 from shardwright.modes.cluster.migration_commands import SlotMark, migrate_keys, set_slot
 from shardwright.modes.cluster.state import NodeState
-from shardwright.modes.replication.control.bandwidth import BURST, BandwidthLimit
-from shardwright.modes.replication.control.distance import far_servers, with_breaks, without_breaks
 from shardwright.ports import Addresses, Clock, Transport, Unordered, WithBreaks
 from shardwright.server.databases import in_database, without_select
 from shardwright.server.load import ServerLoad

@@ -5,6 +5,14 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 
 from shardwright.engines.product import Capability
+from shardwright.members.replication.control.distance import far_servers
+from shardwright.members.replication.control.large_keys import (
+    LargeKey,
+    SizeLimit,
+    keys_of_at_least,
+    large_key_findings,
+)
+from shardwright.members.run_context import RunContext
 from shardwright.model.hazard_kind import HazardKind
 from shardwright.model.option_words import ENVIRONMENT
 from shardwright.model.plan import Hazard, Plan
@@ -20,14 +28,6 @@ from shardwright.modes.cluster.rates import BY_KEY, ELEMENTS_BY_KEY
 from shardwright.modes.cluster.server_features import can_import_slots, moves_atomically, supports
 from shardwright.modes.cluster.state import ClusterState
 from shardwright.modes.cluster.topology import Topology
-from shardwright.modes.replication.control.distance import far_servers
-from shardwright.modes.replication.control.large_keys import (
-    LargeKey,
-    SizeLimit,
-    keys_of_at_least,
-    large_key_findings,
-)
-from shardwright.modes.run_context import RunContext
 
 _LEAST_ELEMENT = 32
 """Bytes of memory that an element of a large hash or set takes at least."""

@@ -7,6 +7,8 @@ from dataclasses import replace
 
 from shardwright.engines.known_modules import OLD_INDEX, OLD_SEARCH, SEARCH
 from shardwright.errors import PlanError
+from shardwright.members.run_context import RunContext
+from shardwright.members.settings.control.module_data import find_key, read_indexes
 from shardwright.model.hazard_kind import HazardKind
 from shardwright.model.plan import Hazard, Plan
 from shardwright.model.seat import Seat
@@ -17,8 +19,6 @@ from shardwright.modes.cluster.control.migration.time_series import rule_hazards
 from shardwright.modes.cluster.observation import NodeView
 from shardwright.modes.cluster.state import ClusterState
 from shardwright.modes.cluster.topology import Topology
-from shardwright.modes.run_context import RunContext
-from shardwright.modes.settings.control.module_data import find_key, read_indexes
 from shardwright.ports import Transport
 
 

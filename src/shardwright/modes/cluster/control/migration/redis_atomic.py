@@ -18,6 +18,9 @@ from dataclasses import dataclass, replace
 
 from shardwright.engines.product import Capability
 from shardwright.errors import ApplyError
+from shardwright.members.replication.control.bandwidth import BandwidthLimit
+from shardwright.members.replication.control.server_work import ServerWork
+from shardwright.members.run_context import RunContext
 from shardwright.model.progress import reporting
 from shardwright.model.seat import Seat
 from shardwright.model.slot_steps import MigrateSlots
@@ -41,9 +44,6 @@ from shardwright.modes.cluster.control.observation.databases import count_outsid
 from shardwright.modes.cluster.migration_commands import DESCRIBE_IMPORT_COMMANDS, LIST_TASKS, import_slots
 from shardwright.modes.cluster.server_features import supports
 from shardwright.modes.cluster.state import ClusterState
-from shardwright.modes.replication.control.bandwidth import BandwidthLimit
-from shardwright.modes.replication.control.server_work import ServerWork
-from shardwright.modes.run_context import RunContext
 from shardwright.server.replies import number, parse_fields, printable
 from shardwright.server.work import move_work
 from shardwright.waiting import Wait

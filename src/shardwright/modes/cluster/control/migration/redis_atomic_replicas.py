@@ -8,14 +8,14 @@ from __future__ import annotations
 from collections.abc import Collection, Mapping
 
 from shardwright.errors import ApplyError
+from shardwright.members.replication.control.server_work import ServerWork
+from shardwright.members.run_context import RunContext
 from shardwright.model.seat import Seat
 from shardwright.model.wire import Answer, Command, Silence
 from shardwright.modes.cluster.control.migration.redis_atomic_tasks import PHASE, TIMEOUT, text_in
 from shardwright.modes.cluster.control.migration.replication_watch import LONGEST, STALLED, replica_lags
 from shardwright.modes.cluster.plan.form import copy_seconds
 from shardwright.modes.cluster.state import ClusterState
-from shardwright.modes.replication.control.server_work import ServerWork
-from shardwright.modes.run_context import RunContext
 from shardwright.server.replies import number, parse_fields
 from shardwright.waiting import Wait
 

@@ -9,6 +9,7 @@ from __future__ import annotations
 from collections.abc import Collection
 from dataclasses import dataclass
 
+from shardwright.members.run_context import RunContext
 from shardwright.model.plan import Phase, PhaseKind, Until
 from shardwright.model.seat import Seat
 from shardwright.model.slot_steps import CancelImport
@@ -16,7 +17,6 @@ from shardwright.model.slots import SlotSet
 from shardwright.model.wire import Answer, Reply, Silence
 from shardwright.modes.cluster.commands import commands
 from shardwright.modes.cluster.migration_commands import LIST_TASKS, cancel_task
-from shardwright.modes.run_context import RunContext
 from shardwright.ports import Transport
 from shardwright.server.replies import number, parse_fields, printable
 from shardwright.waiting import Wait

@@ -11,6 +11,8 @@ from collections.abc import Iterator
 
 from shardwright.engines.known_modules import TIME_SERIES, TIME_SERIES_FOLLOWS_CLUSTER
 from shardwright.errors import ApplyError
+from shardwright.members.run_context import RunContext
+from shardwright.members.settings.control.module_data import TIMEOUT, series_with_rules
 from shardwright.model.hazard_kind import HazardKind
 from shardwright.model.plan import Hazard, Phase, PhaseKind, Plan, RefreshTimeSeries, Until
 from shardwright.model.progress import reporting
@@ -21,8 +23,6 @@ from shardwright.model.wording import key_text
 from shardwright.modes.cluster.commands import REFRESH_TIME_SERIES
 from shardwright.modes.cluster.observation import NodeView
 from shardwright.modes.cluster.state import ClusterState
-from shardwright.modes.run_context import RunContext
-from shardwright.modes.settings.control.module_data import TIMEOUT, series_with_rules
 from shardwright.ports import Transport
 from shardwright.server.replies import printable
 

@@ -16,6 +16,8 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import replace
 
+from shardwright.members.replication.control.bandwidth import BandwidthLimit
+from shardwright.members.replication.control.server_work import ServerWork
 from shardwright.model.progress import Moment, Progress, ProgressEvent
 from shardwright.model.seat import Seat
 from shardwright.model.slot_steps import MigrateSlots
@@ -24,8 +26,6 @@ from shardwright.model.wire import Answer, Command, ReplyError, Silence
 from shardwright.modes.cluster.control.migration.slot_windows import WINDOW, windows
 from shardwright.modes.cluster.control.observation.databases import read_load
 from shardwright.modes.cluster.migration_commands import CANCEL, migrate_slots
-from shardwright.modes.replication.control.bandwidth import BandwidthLimit
-from shardwright.modes.replication.control.server_work import ServerWork
 from shardwright.ports import Clock, Transport
 from shardwright.server.work import move_work
 from shardwright.waiting import Wait

@@ -10,6 +10,7 @@ from collections.abc import Callable, Iterable
 from dataclasses import dataclass
 
 from shardwright.errors import ObservationError
+from shardwright.members.security.control.read_users import read_users, with_other_password
 from shardwright.model.login import Login
 from shardwright.model.seat import Seat
 from shardwright.model.secret import Secret
@@ -19,7 +20,6 @@ from shardwright.modes.cluster.control.observation.observe import TIMEOUT, obser
 from shardwright.modes.cluster.merge_views import merge_views
 from shardwright.modes.cluster.observation import NodeView, Observation, PeerView
 from shardwright.modes.cluster.state import ClusterState
-from shardwright.modes.security.control.read_users import read_users, with_other_password
 from shardwright.ports import Clock, Transport
 from shardwright.server.running_settings import readable_settings
 from shardwright.waiting import Wait

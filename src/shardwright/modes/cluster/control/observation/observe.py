@@ -11,6 +11,8 @@ from dataclasses import replace
 
 from shardwright.engines.product import Capability
 from shardwright.errors import ObservationError
+from shardwright.members.settings.control.read_clients import loads_with_clients
+from shardwright.members.settings.restart_needs import ZONE
 from shardwright.model.seat import Seat
 from shardwright.model.slots import ALL_SLOTS, SlotSet
 from shardwright.model.wire import Silence
@@ -22,8 +24,6 @@ from shardwright.modes.cluster.parsing import look_commands, parse_view, with_cl
 from shardwright.modes.cluster.server_features import supports
 from shardwright.modes.cluster.state import ClusterState
 from shardwright.modes.cluster.topology import Topology
-from shardwright.modes.settings.control.read_clients import loads_with_clients
-from shardwright.modes.settings.restart_needs import ZONE
 from shardwright.ports import Answer, ReplyError, Transport
 from shardwright.server.commands import LIST_FUNCTIONS
 from shardwright.server.error_replies import silence_reason

@@ -4,14 +4,14 @@ from __future__ import annotations
 
 from dataclasses import dataclass, replace
 
+from shardwright.members.settings.control import read_restart_needs as shared
+from shardwright.members.settings.due_defaults import due_by_host
+from shardwright.members.settings.resize import resize_of
+from shardwright.members.settings.restart_needs import reasons_by_view
 from shardwright.model.servers import staying_servers
 from shardwright.modes.cluster.announcements import new_announcements
 from shardwright.modes.cluster.state import ClusterState
 from shardwright.modes.cluster.topology import Topology
-from shardwright.modes.settings.control import read_restart_needs as shared
-from shardwright.modes.settings.due_defaults import due_by_host
-from shardwright.modes.settings.resize import resize_of
-from shardwright.modes.settings.restart_needs import reasons_by_view
 from shardwright.ports import Supervisor, Transport
 
 

@@ -2,6 +2,13 @@
 
 from __future__ import annotations
 
+from shardwright.members.replication.primary_findings import primary_findings
+from shardwright.members.replication.silence_remedies import lacking_rights
+from shardwright.members.run_context import RunContext
+from shardwright.members.security.control.members_behind import with_members_behind
+from shardwright.members.security.control.password_rotation import refused
+from shardwright.members.security.control.read_users import read_users, with_other_password
+from shardwright.members.security.password_findings import standing_findings
 from shardwright.model.report import Finding, Report
 from shardwright.modes.cluster.control.observation.hidden_keys import hidden_keys
 from shardwright.modes.cluster.control.observation.observe import read_fitted_state
@@ -9,13 +16,6 @@ from shardwright.modes.cluster.state import ClusterState
 from shardwright.modes.cluster.topology import Topology
 from shardwright.modes.cluster.verify import verify
 from shardwright.modes.cluster.verify.users import users
-from shardwright.modes.replication.primary_findings import primary_findings
-from shardwright.modes.replication.silence_remedies import lacking_rights
-from shardwright.modes.run_context import RunContext
-from shardwright.modes.security.control.members_behind import with_members_behind
-from shardwright.modes.security.control.password_rotation import refused
-from shardwright.modes.security.control.read_users import read_users, with_other_password
-from shardwright.modes.security.password_findings import standing_findings
 
 
 def status(topology: Topology, context: RunContext) -> Report:

@@ -5,6 +5,10 @@ from __future__ import annotations
 from contextlib import suppress
 
 from shardwright.errors import ObservationError
+from shardwright.members.replication.control.survey import look_at_copies
+from shardwright.members.replication.held_servers import COPY_DELAY
+from shardwright.members.replication.survey import ReadDisks, ShardSurvey
+from shardwright.members.run_context import RunContext
 from shardwright.model.seat import Seat
 from shardwright.model.wire import Silence
 from shardwright.modes.cluster.control.observation.observe import observe
@@ -12,10 +16,6 @@ from shardwright.modes.cluster.merge_views import merge_views
 from shardwright.modes.cluster.observed_copies import observed_copies
 from shardwright.modes.cluster.survey import survey_shards
 from shardwright.modes.cluster.topology import Topology
-from shardwright.modes.replication.control.survey import look_at_copies
-from shardwright.modes.replication.held_servers import COPY_DELAY
-from shardwright.modes.replication.survey import ReadDisks, ShardSurvey
-from shardwright.modes.run_context import RunContext
 
 
 def survey(topology: Topology, context: RunContext, read_disks: ReadDisks, now: float) -> tuple[ShardSurvey, ...]:

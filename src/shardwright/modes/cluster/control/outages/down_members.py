@@ -4,11 +4,11 @@ from __future__ import annotations
 
 from dataclasses import replace
 
+from shardwright.members.replication.down_members import Obstacle
+from shardwright.members.run_context import RunContext
 from shardwright.modes.cluster.control.observation.observe import read_state
 from shardwright.modes.cluster.living_members import obstacle
 from shardwright.modes.cluster.topology import Topology
-from shardwright.modes.replication.down_members import Obstacle
-from shardwright.modes.run_context import RunContext
 
 
 def obstacle_without(topology: Topology, context: RunContext) -> Obstacle | None:

@@ -2,6 +2,9 @@
 
 from __future__ import annotations
 
+from shardwright.members.phase_frame import timed_out
+from shardwright.members.replication.control.disk_cause import LOOK_CLOSER
+from shardwright.members.run_context import RunContext
 from shardwright.model.plan import Phase, Promote, Until
 from shardwright.model.progress import PhaseProgress
 from shardwright.model.seat import Seat
@@ -15,9 +18,6 @@ from shardwright.modes.cluster.merge_views import merge_views
 from shardwright.modes.cluster.observation import Role
 from shardwright.modes.cluster.state import ClusterState
 from shardwright.modes.cluster.topology import Topology
-from shardwright.modes.phase_frame import timed_out
-from shardwright.modes.replication.control.disk_cause import LOOK_CLOSER
-from shardwright.modes.run_context import RunContext
 from shardwright.server.error_replies import RefusalReason
 from shardwright.waiting import Wait
 

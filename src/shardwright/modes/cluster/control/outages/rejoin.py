@@ -5,6 +5,10 @@ from __future__ import annotations
 from collections.abc import Collection
 from dataclasses import replace
 
+from shardwright.members.phase_frame import timed_out
+from shardwright.members.replication.control.disk_cause import LOOK_CLOSER
+from shardwright.members.replication.control.server_work import ServerWork
+from shardwright.members.run_context import RunContext
 from shardwright.model.plan import Phase
 from shardwright.model.seat import Seat
 from shardwright.modes.cluster.control.observation.observe import read_state
@@ -12,10 +16,6 @@ from shardwright.modes.cluster.control.observation.read_restart_needs import Res
 from shardwright.modes.cluster.control.phases.carry_out import PhaseRunner
 from shardwright.modes.cluster.plan.rejoin import rejoin_phases, release_phase
 from shardwright.modes.cluster.topology import Topology
-from shardwright.modes.phase_frame import timed_out
-from shardwright.modes.replication.control.disk_cause import LOOK_CLOSER
-from shardwright.modes.replication.control.server_work import ServerWork
-from shardwright.modes.run_context import RunContext
 from shardwright.waiting import Wait
 
 

@@ -11,6 +11,8 @@ from collections.abc import Collection, Iterator, Sequence
 from contextlib import contextmanager
 from itertools import cycle
 
+from shardwright.members.replication.recovery import RAISE_EPOCHS, SERVICE_LIMIT
+from shardwright.members.run_context import RunContext
 from shardwright.model.plan import Phase, RaiseEpoch
 from shardwright.model.seat import Seat
 from shardwright.model.slots import SLOT_COUNT
@@ -20,8 +22,6 @@ from shardwright.modes.cluster.control.observation.observe import ALWAYS, TIMEOU
 from shardwright.modes.cluster.merge_views import merge_views
 from shardwright.modes.cluster.state import ClusterState, NodeState
 from shardwright.modes.cluster.topology import Topology
-from shardwright.modes.replication.recovery import RAISE_EPOCHS, SERVICE_LIMIT
-from shardwright.modes.run_context import RunContext
 from shardwright.server.limits import replicas_to_write
 from shardwright.server.replies import number, parse_fields, text_of
 from shardwright.server.temporary_settings import FAST_GOSSIP

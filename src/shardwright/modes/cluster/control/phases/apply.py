@@ -11,6 +11,9 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 
 from shardwright.errors import ObservationError
+from shardwright.members.replication.control.save_files import save_snapshots
+from shardwright.members.run_context import RunContext
+from shardwright.members.settings.control.client_limit import without_client_limits
 from shardwright.model.plan import Configure, CopyFunctions, Forget, Phase, Reset, Restart, Step
 from shardwright.model.seat import Seat
 from shardwright.model.slot_steps import CloseSlot, FinishSlot, MigrateSlots, NameOwner
@@ -19,9 +22,6 @@ from shardwright.modes.cluster.commands import commands
 from shardwright.modes.cluster.control.flush import flush_commands
 from shardwright.modes.cluster.observation import Role
 from shardwright.modes.cluster.state import ClusterState
-from shardwright.modes.replication.control.save_files import save_snapshots
-from shardwright.modes.run_context import RunContext
-from shardwright.modes.settings.control.client_limit import without_client_limits
 from shardwright.ports import Answer, Command, ReplyError, Transport, Unordered
 from shardwright.server.commands import FLUSH_ALL, LIST_FUNCTIONS, load_function
 from shardwright.server.error_replies import RefusalReason, reason_of
@@ -112,6 +112,7 @@ class PhaseSender:
         return tuple(refusals)
 
     def _moved(self, moves: Sequence[FinishSlot | MigrateSlots]) -> list[Refusal]:
+        from shardwright.members.replication.control.distance import distance
         from shardwright.modes.cluster.control.migration.finish_slot import (  # most runs move no slots
             as_moves,
             finish_slot,
@@ -119,7 +120,6 @@ class PhaseSender:
         from shardwright.modes.cluster.control.migration.key_by_key import migrate
         from shardwright.modes.cluster.control.migration.pause_replicas import unaware_replicas
         from shardwright.modes.cluster.control.migration.redis_atomic import SlotImports
-        from shardwright.modes.replication.control.distance import distance
 
         context = self._means
         replicas = unaware_replicas(self._before)

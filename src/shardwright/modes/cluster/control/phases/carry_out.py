@@ -8,6 +8,13 @@ from __future__ import annotations
 
 from dataclasses import dataclass, replace
 
+from shardwright.members.replication.control.await_saved import await_saved
+from shardwright.members.replication.control.restart import restart, restart_error
+from shardwright.members.replication.control.save_files import rewrite_aofs, save_snapshots, with_old_aofs
+from shardwright.members.replication.observed_server import ObservedServer
+from shardwright.members.run_context import RunContext
+from shardwright.members.settings.control.shrink_files import await_fitting_data, shrink_files
+from shardwright.members.settings.evictions import shrink_phase
 from shardwright.model.backup import SaveSnapshot
 from shardwright.model.plan import (
     Configure,
@@ -32,13 +39,6 @@ from shardwright.modes.cluster.control.phases.restart import changed_role
 from shardwright.modes.cluster.control.phases.wait import PhaseWait
 from shardwright.modes.cluster.state import ClusterState
 from shardwright.modes.cluster.topology import Topology
-from shardwright.modes.replication.control.await_saved import await_saved
-from shardwright.modes.replication.control.restart import restart, restart_error
-from shardwright.modes.replication.control.save_files import rewrite_aofs, save_snapshots, with_old_aofs
-from shardwright.modes.replication.observed_server import ObservedServer
-from shardwright.modes.run_context import RunContext
-from shardwright.modes.settings.control.shrink_files import await_fitting_data, shrink_files
-from shardwright.modes.settings.evictions import shrink_phase
 from shardwright.server.error_replies import RefusalReason
 
 

@@ -13,6 +13,12 @@ from collections.abc import Iterator
 from itertools import islice
 
 from shardwright.errors import ApplyError
+from shardwright.members.replication.control.disk_cause import LOOK_CLOSER, disk_cause
+from shardwright.members.replication.nat import NAT_HINT
+from shardwright.members.replication.resync_loop import loop_cause
+from shardwright.members.replication.silence_remedies import remedy
+from shardwright.members.replication.stranded_replicas import stranded_cause
+from shardwright.members.security.control.read_users import read_users, with_other_password
 from shardwright.model.endpoint import host_port
 from shardwright.model.login import Login
 from shardwright.model.plan import Phase
@@ -22,12 +28,6 @@ from shardwright.modes.cluster.control.phases.wait import Unmet
 from shardwright.modes.cluster.observation import Role
 from shardwright.modes.cluster.state import ClusterState
 from shardwright.modes.cluster.topology import Topology
-from shardwright.modes.replication.control.disk_cause import LOOK_CLOSER, disk_cause
-from shardwright.modes.replication.nat import NAT_HINT
-from shardwright.modes.replication.resync_loop import loop_cause
-from shardwright.modes.replication.silence_remedies import remedy
-from shardwright.modes.replication.stranded_replicas import stranded_cause
-from shardwright.modes.security.control.read_users import read_users, with_other_password
 from shardwright.ports import BusProber, Supervisor, Transport, Unreachable
 
 SHOWN = 6

@@ -8,14 +8,14 @@ ban. It is inferred when a member knows other members that do not know it.
 from __future__ import annotations
 
 from shardwright.errors import ObservationError
+from shardwright.members.replication.held_servers import is_held
+from shardwright.members.run_context import RunContext
 from shardwright.model.progress import Moment, ProgressEvent
 from shardwright.model.seat import Seat
 from shardwright.model.wording import duration
 from shardwright.modes.cluster.control.observation.observe import read_state
 from shardwright.modes.cluster.state import ClusterState, NodeState
 from shardwright.modes.cluster.topology import Topology
-from shardwright.modes.replication.held_servers import is_held
-from shardwright.modes.run_context import RunContext
 from shardwright.waiting import Wait
 
 MEET_LIMIT = 2.0

@@ -10,6 +10,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 
+from shardwright.members.settings.restart_needs import has_wanted_version
 from shardwright.model.plan import Failover, Phase, Restart, Until
 from shardwright.model.seat import Seat
 from shardwright.model.wire import Silence
@@ -18,7 +19,6 @@ from shardwright.modes.cluster.lacks import Lack
 from shardwright.modes.cluster.observation import Role
 from shardwright.modes.cluster.state import ClusterState
 from shardwright.modes.cluster.topology import Topology
-from shardwright.modes.settings.restart_needs import has_wanted_version
 from shardwright.ports import Answer, Transport
 from shardwright.server.replies import Unreadable, parse_fields, text_of
 

@@ -11,6 +11,12 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 
+from shardwright.members.replication.control.loop_watch import LoopWatch, StrandedWatch
+from shardwright.members.replication.control.server_work import ServerWork
+from shardwright.members.replication.control.stopped_servers import Downtime
+from shardwright.members.replication.held_servers import COPY_DELAY, is_held
+from shardwright.members.run_context import RunContext
+from shardwright.members.settings.control.watch_first_server import SettingsTrial
 from shardwright.model.endpoint import NodeId
 from shardwright.model.plan import (
     AddSlots,
@@ -47,12 +53,6 @@ from shardwright.modes.cluster.replication_histories import awaits_other_history
 from shardwright.modes.cluster.spares import redirecting_spares
 from shardwright.modes.cluster.state import ClusterState, NodeState
 from shardwright.modes.cluster.topology import Topology
-from shardwright.modes.replication.control.loop_watch import LoopWatch, StrandedWatch
-from shardwright.modes.replication.control.server_work import ServerWork
-from shardwright.modes.replication.control.stopped_servers import Downtime
-from shardwright.modes.replication.held_servers import COPY_DELAY, is_held
-from shardwright.modes.run_context import RunContext
-from shardwright.modes.settings.control.watch_first_server import SettingsTrial
 from shardwright.ports import Answer, Command
 from shardwright.server.replies import Unreadable, text_of
 from shardwright.server.settings_diff import differing_settings

@@ -14,6 +14,8 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 
 from shardwright.errors import ApplyError, PlanError
+from shardwright.members.run_context import RunContext
+from shardwright.members.settings.setting_trials import BYTES_A_SECOND
 from shardwright.model.hazard_kind import HazardKind
 from shardwright.model.option_words import ENVIRONMENT
 from shardwright.model.plan import (
@@ -51,8 +53,6 @@ from shardwright.modes.cluster.plan.slot_owners import assign
 from shardwright.modes.cluster.state import ClusterState
 from shardwright.modes.cluster.survivors import after_promotions, leftover_ids, lost_owners
 from shardwright.modes.cluster.topology import Topology
-from shardwright.modes.run_context import RunContext
-from shardwright.modes.settings.setting_trials import BYTES_A_SECOND
 from shardwright.server.temporary_settings import WHILE_RESTORING
 
 _WRITE = "restore"

@@ -9,6 +9,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import replace
 
+from shardwright.members.run_context import RunContext
 from shardwright.model.backup import ShardSnapshot
 from shardwright.model.plan import AddSlots, Meet, Phase, Reset, SetEpoch, Until
 from shardwright.model.seat import Seat
@@ -22,7 +23,6 @@ from shardwright.modes.cluster.observation import NodeView, Role
 from shardwright.modes.cluster.plan.refusals import refuse_unsafe_state
 from shardwright.modes.cluster.state import ClusterState
 from shardwright.modes.cluster.topology import Shard, Topology
-from shardwright.modes.run_context import RunContext
 from shardwright.server.temporary_settings import WRITES_ALONE
 
 MIN_REPLICAS = "min-replicas-to-write"

@@ -1,0 +1,1 @@
+"""The parts of `members.drills` that have effects."""

@@ -1,0 +1,1 @@
+"""The parts of `members.replication` that have effects."""

@@ -1,0 +1,87 @@
+"""Chooses the replica to which a primary hands over before it goes down. For all verbs and both modes. Pure.
+
+Every verb prefers the same replicas. What it does if even the best one has a flaw is its own decision: a restart
+repairs the replica first, a reboot refuses, and a remount asks for consent, because its primary is lost anyway.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable
+from dataclasses import dataclass
+
+from shardwright.engines.version import Version
+from shardwright.errors import SpecError
+from shardwright.members.replication.observed_server import ObservedServer
+from shardwright.model.hazard_kind import HazardKind
+from shardwright.model.option_words import ENVIRONMENT
+from shardwright.model.plan import Failover, Hazard
+from shardwright.model.seat import Seat
+
+
+@dataclass(frozen=True, slots=True)
+class Candidate:
+    """A replica that could take over, and its flaws. One that restarts before the failover is expected to have none.
+
+    Attributes:
+        seat: the replica.
+        unlinked: it has no link to its primary, or no full copy yet.
+        failing: it can't write to its disk.
+        difference: how its data differs from its primary's; empty if no difference is known.
+        older: it runs an older series than its primary, so it may have missed commands that it does not know.
+    """
+
+    seat: Seat
+    unlinked: bool = False
+    failing: bool = False
+    difference: str = ""
+    older: bool = False
+
+    @classmethod
+    def of(cls, seat: Seat, view: ObservedServer, primary: ObservedServer, difference: str = "") -> Candidate:
+        """Judge a replica by what it and its primary report."""
+        unlinked = not view.primary_link_up or view.syncing
+        return cls(seat, unlinked, bool(view.failing), difference, is_older(view, primary))
+
+    @property
+    def flaws(self) -> tuple[bool, ...]:
+        """Whether it has each flaw, the worst one first."""
+        return self.unlinked, self.failing, bool(self.difference), self.older
+
+
+def is_older(server: ObservedServer, other: ObservedServer) -> bool:
+    """Whether `server` runs an older series than `other`."""
+    try:
+        return Version.parse(server.version).series < Version.parse(other.version).series
+    except SpecError:
+        return False
+
+
+def successor(
+    candidates: Iterable[Candidate], rank: Callable[[Seat], tuple[object, ...]] = lambda _: ()
+) -> Candidate | None:
+    """The candidate with the mildest flaws; None if there is none.
+
+    Among equals, the lowest `rank` decides, then the primary zone, then their order.
+    """
+    return min(candidates, key=lambda one: (one.flaws, rank(one.seat), not one.seat.in_primary_zone), default=None)
+
+
+def hand_over_before_kill(primary: Seat, best: Candidate | None) -> Failover | Hazard:
+    """The failover from a primary that is about to be killed, or the hazard of killing it without one.
+
+    An older series is no obstacle here: that replica would be elected after the kill, and have fewer writes then.
+    """
+    if best is None or best.unlinked or best.failing:
+        return stranded(primary)
+    if best.difference:
+        return stranded(primary, best.difference)
+    return Failover(best.seat, primary)
+
+
+def stranded(seat: Seat, why: str = "it has no replica that is in sync and can write to its disk") -> Hazard:
+    """The hazard of killing a server that can't save its keys. `why` says why no replica takes over."""
+    text = (
+        f"{seat} would be killed without a failover, because {why}. Keys that are only in its memory would be lost; "
+        f"copy them first: shardwright backup create {ENVIRONMENT} --to DIR"
+    )
+    return Hazard(HazardKind.KILLS_PRIMARY, str(seat), text)

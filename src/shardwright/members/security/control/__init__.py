@@ -1,0 +1,1 @@
+"""The parts of `members.security` that have effects."""

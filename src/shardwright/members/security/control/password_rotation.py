@@ -1,0 +1,460 @@
+"""Changes users and passwords of a running cluster without downtime.
+
+It adds the new passwords, makes the servers use them, and removes the old ones at the end. Only `Rotation` logs in with
+anything but `Security.login`.
+
+Nothing is remembered between runs. Each run asks the servers which passwords they accept, so it continues where a
+killed run stopped. New logins prove each phase, because an open connection does not show which passwords a server
+accepts.
+
+To prove that replicas can reconnect, no replication link is broken: that could make primaries reject writes. Instead,
+`Rotation` logs in with the password that the servers have in `masterauth`.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
+from dataclasses import dataclass, field, replace
+from functools import partial
+
+from shardwright.engines.acl_roles import Role
+from shardwright.errors import ApplyError, ObservationError
+from shardwright.members.applied_phases import PhaseRecord
+from shardwright.members.phase_frame import PhaseFrame
+from shardwright.members.replication.control.blocked_servers import refuse_blocked
+from shardwright.members.security.control.save_users import save_users
+from shardwright.members.security.password_phases import (
+    admit_phase,
+    can_use_later,
+    limit_phase,
+    retire_phase,
+    set_phases,
+    use_phase,
+)
+from shardwright.model.auth_state import REPLICA, AuthState, identity_in
+from shardwright.model.consent import missing_consent
+from shardwright.model.endpoint import Endpoint
+from shardwright.model.hazard_kind import HazardKind
+from shardwright.model.login import Login
+from shardwright.model.option_words import ENVIRONMENT
+from shardwright.model.plan import Hazard, Phase, Step, steps_of
+from shardwright.model.progress import Progress, no_progress
+from shardwright.model.seat import Seat
+from shardwright.model.security_steps import AdmitPassword, LimitUsers, RetirePassword, SetUsers, UsePassword
+from shardwright.model.wire import Silence
+from shardwright.ports import Answer, Command, Reply, ReplyError, RequireLock, Transport, no_lock
+from shardwright.server.error_replies import lacks_right
+from shardwright.server.logins import (
+    ASKED,
+    accepted,
+    admit_commands,
+    limit_commands,
+    listed_users,
+    passwords,
+    retire_commands,
+    standing,
+    use_commands,
+    valid,
+)
+from shardwright.server.users import set_commands
+from shardwright.spec.model import Security
+
+OpenTransport = Callable[[Login | None], Transport]
+"""Makes a transport that logs in with this login only, or without one."""
+TIMEOUT = 5.0
+"""Time limit in seconds for one command to one server, including the connection."""
+_ABSENT = "refused"
+"""The connection was refused, so no server runs there. It reads its file when it starts."""
+
+
+@dataclass(frozen=True, slots=True)
+class Survey:
+    """The users and passwords of each server, the login that worked there, and why other servers did not answer."""
+
+    standings: Mapping[Seat, AuthState]
+    entered: Mapping[Seat, Login | None]
+    silences: Mapping[Seat, Silence]
+    replies: Mapping[Seat, Sequence[Reply]] = field(repr=False)
+    """What `standings` were read from. They contain passwords."""
+
+    @property
+    def refusing(self) -> tuple[Seat, ...]:
+        """Servers that reject every password in `cluster.yml`."""
+        return tuple(sorted(e for e, s in self.silences.items() if s.reason == "unauthorised"))
+
+    @property
+    def unheard(self) -> tuple[Seat, ...]:
+        """Servers that may be running but gave no usable answer."""
+        return tuple(sorted(e for e, s in self.silences.items() if s.reason != _ABSENT))
+
+    @property
+    def open(self) -> bool:
+        """Whether a running server has no password yet."""
+        return any(standing.open for standing in self.standings.values())
+
+
+@dataclass
+class Rotation:
+    """Changes the users and passwords of one cluster.
+
+    Args:
+        security: the users and passwords of `cluster.yml`.
+        main: the transport of the run, which logs in with `security.login`.
+        open_transport: makes a transport that logs in with another login, or without one.
+        writes_files: whether the same run updates the servers' files. If not, a restart brings the old passwords back.
+        retires: whether old passwords may be removed at the end.
+        begun: whether the same run changed passwords before.
+        require_lock: fails if the run has lost its lock.
+        record: the phases that this object has carried out.
+        before_use: is called before servers or Sentinels change their login. It makes their files accept the new one.
+        allowed: the hazards that the user has allowed.
+    """
+
+    security: Security
+    main: Transport
+    open_transport: OpenTransport = field(repr=False)
+    writes_files: bool = True
+    retires: bool = True
+    begun: bool = False
+    require_lock: RequireLock = no_lock
+    record: PhaseRecord = field(default_factory=PhaseRecord)
+    before_use: Callable[[], object] = tuple
+    allowed: Collection[str] = ()
+
+    @property
+    def stale_files(self) -> bool:
+        """Whether this run changed running servers but not their files."""
+        return (self.begun or self.record.changed) and not self.writes_files
+
+    def survey(
+        self,
+        seats: Iterable[Seat],
+        *,
+        anew: bool = False,
+        questions: Sequence[Command] = ASKED,
+        read: Callable[[Sequence[Reply], Security], AuthState] = standing,
+    ) -> Survey:
+        """Ask every server for its users, with the first login that works and has the rights for it.
+
+        `anew` makes it use new connections only. Sentinels need other `questions`, whose replies `read` parses.
+        """
+        left = dict.fromkeys(seats)
+        standings: dict[Seat, AuthState] = {}
+        entered: dict[Seat, Login | None] = {}
+        silences: dict[Seat, Silence] = {}
+        replies: dict[Seat, Sequence[Reply]] = {}
+        for login in self._logins():
+            known = login == self.security.login and not anew
+            asked = dict.fromkeys(left, questions)
+            answers = self.main.ask(asked, timeout=TIMEOUT) if known else self.ask_as(login, asked)
+            for seat, answer in answers.items():
+                said = [] if isinstance(answer, Silence) else answer
+                try:
+                    standings[seat] = read(said, self.security)
+                except ObservationError as error:
+                    reason = "unauthorised" if _may_not(answer) else "unreadable"
+                    unread = Silence(seat, reason, error.message)
+                    silences[seat] = answer if isinstance(answer, Silence) else unread
+                    continue
+                entered[seat], replies[seat] = login, said
+                silences.pop(seat, None)
+            left = dict.fromkeys(e for e in left if e in silences and silences[e].reason == "unauthorised")
+        return Survey(standings, entered, silences, replies)
+
+    def survey_users(self, seats: Iterable[Seat]) -> Survey:
+        """Like `survey`, but asks only for the users. So it works for servers and Sentinels alike."""
+
+        def read(replies: Sequence[Reply], security: Security) -> AuthState:
+            return accepted(listed_users(replies), security)
+
+        return self.survey(seats, questions=(("ACL", "LIST"),), read=read)
+
+    def _logins(self) -> tuple[Login | None, ...]:
+        """All logins to try. If the default user may have no password yet, the last one is None: no login at all."""
+        known = self.security.logins
+        return known if self.security.password is not None else (*known, None)
+
+    def forecast(self, found: Survey) -> tuple[tuple[Phase, ...], tuple[Phase, ...]]:
+        """The phases at the start and at the end of a deploy, as far as they are known now."""
+        if not self.security.has_logins:  # only disabled commands can differ
+            limit = limit_phase(found.standings)
+            return (), () if limit is None else (limit,)
+        wanted = valid(self.security)
+        before = (*set_phases(found.standings), admit_phase(found.standings, wanted), self._use(found.standings))
+        after = retire_phase(found.standings, wanted), limit_phase(found.standings)
+        return tuple(p for p in before if p is not None), tuple(p for p in after if p is not None)
+
+    def _use(self, standings: Mapping[Seat, AuthState]) -> Phase | None:
+        login = self.security.replication
+        changing = {seat: one for seat, one in standings.items() if not self._keeps_login(one)}
+        return use_phase(changing, login.user) if login is not None else None
+
+    def _keeps_login(self, server: AuthState) -> bool:
+        """A peer that restarts before its takeover lacks the user that `adopt` has added. So only a deploy uses that."""
+        return server.has_adopted_login and not self.writes_files
+
+    def admit(self, seats: Iterable[Seat], progress: Progress = no_progress, *, before_files: bool = False) -> bool:
+        """Add the users and passwords to all running servers, and make the servers replicate with them.
+
+        Removes nothing. With `before_files`, the servers keep their login if `can_use_later`.
+
+        Returns:
+            Whether some servers are still open. They get their password at the end.
+
+        Raises:
+            ObservationError: ``password-refused``, ``password-untold`` or ``nodes-silent``, before anything is changed.
+            ApplyError: ``password-not-admitted``: some servers did not apply the change.
+        """
+        if not self.security.has_logins:
+            return False
+        everyone = tuple(seats)
+        found = self.survey(everyone)
+        if found.refusing:
+            raise refused(found.refusing, self.security)
+        self.refuse_strangers(found)
+        if not any(self.forecast(found)[0]):
+            return found.open
+        if found.unheard:
+            refuse_blocked(self.main, everyone)
+            raise ObservationError(
+                "password-untold",
+                f"{_listed(found.unheard)} did not say which passwords they accept "
+                f"({found.silences[found.unheard[0]].detail})",
+                hint="start them, or stop them for good: with only the old password, a server can't replicate",
+            )
+        for phase in set_phases(found.standings):
+            found = self._carry_out(partial(_again, phase), found, progress)
+        found = self._carry_out(lambda s: admit_phase(s, valid(self.security)), found, progress)
+        if self._use(found.standings) and not (before_files and can_use_later(found.standings)):
+            self._save_added_user(found, progress)
+            self.before_use()
+            found = self._carry_out(self._use, found, progress)
+        return found.open
+
+    def refuse_strangers(self, found: Survey) -> None:
+        """Refuse to give our users to a server of another deployment: nothing else keeps replicas from copying it.
+
+        Raises:
+            PlanError: ``hazard-not-allowed``.
+        """
+        own = self.security.member_user(Role.REPLICATION).name
+        members = sorted(seat for seat, server in found.standings.items() if server.user == own)
+        strangers = []
+        for seat, server in sorted(found.standings.items()):
+            if identity_in(server.user) and server.user != own and own in server.to_set:
+                strangers.append(seat)
+        if not members or not strangers:  # all get another name after a restore into another namespace
+            return
+        text = (
+            f"another deployment answers at {_listed(strangers)} than at {_listed(members)}, and one of them would "
+            "lose its data; check these addresses"
+        )
+        hazard = Hazard(HazardKind.OPENS_FOREIGN_DATA, strangers[0].name, text)
+        if refusal := missing_consent([hazard], self.allowed, "the plan"):
+            raise refusal
+
+    def _save_added_user(self, found: Survey, progress: Progress) -> None:
+        login = self.security.replication
+        if login is None or login.user != REPLICA:
+            return
+        self.require_lock()
+        adopted = [seat for seat, server in found.standings.items() if server.user != REPLICA]
+        save_users(adopted, REPLICA, self.main, progress, writes_files=self.writes_files)
+
+    def retire(
+        self, seats: Iterable[Seat], progress: Progress = no_progress, *, read: Collection[str] | None = None
+    ) -> None:
+        """Remove old passwords and rights from all servers. Call this only for a healthy cluster.
+
+        Args:
+            seats: all servers.
+            progress: is told about each phase.
+            read: the steps of the saved plan, as text. If a step is missing there, nothing is removed.
+
+        Raises:
+            ApplyError: ``password-not-admitted``: some servers don't accept or don't use the new password, so nothing
+                was removed; or some servers did not apply the change.
+        """
+        if not self.retires:
+            return
+        wanted = valid(self.security)
+        found = self.survey(seats)
+        phases = self.forecast(found)[1]
+        if not phases or (read is not None and any(str(step) not in read for step in steps_of(phases))):
+            return
+        if not self.security.has_logins:
+            self._carry_out(limit_phase, found, progress)
+            return
+        unready = {
+            e
+            for e, s in found.standings.items()
+            if (not s.open and wanted - s.takes) or not (s.replicates or self._keeps_login(s)) or s.to_set
+        }
+        unready |= set(found.unheard)
+        if unready:
+            raise _not_admitted(unready, "do not accept the new password, or do not replicate with it")
+        for plan_phase in (lambda s: retire_phase(s, wanted), limit_phase, self._use):
+            found = self._carry_out(plan_phase, found, progress)
+
+    def transport_with_working_logins(self, found: Survey) -> Transport:
+        """A transport that uses the login that worked in the survey for each server. Only for reading."""
+        return _Doors(self, found)
+
+    def refusal(self, seats: Sequence[Seat]) -> ObservationError:
+        """The error ``password-refused`` for servers that reject `security.login`. Says if an older login works."""
+        if self.survey(seats).refusing:
+            return refused(seats, self.security)
+        text = f"{_listed(seats)} refused the new password: they only accept an older one from cluster.yml"
+        hint = f"shardwright deploy {ENVIRONMENT}  gives them the new one"
+        return ObservationError("password-refused", text, hint=hint)
+
+    def try_login(self, login: Login | None, seats: Iterable[Seat]) -> tuple[dict[Seat, bool], tuple[Seat, ...]]:
+        """Try a new connection with `login` to each server.
+
+        Returns whether each accepted it, and the servers that did not answer.
+        """
+        answers = self.ask_as(login, dict.fromkeys(seats, (("PING",),)))
+        lets_in = {seat: _is_logged_in(answer) for seat, answer in answers.items()}
+        unheard = {e for e, a in answers.items() if isinstance(a, Silence) and a.reason != "unauthorised"}
+        return {e: takes for e, takes in lets_in.items() if e not in unheard}, tuple(sorted(unheard))
+
+    def ask_as(self, login: Login | None, requests: Mapping[Seat, Sequence[Command]]) -> dict[Seat, Answer]:
+        """Send commands over new connections with this login, then close them."""
+        if not requests:
+            return {}
+        transport = self.open_transport(login)
+        try:
+            return transport.ask(requests, timeout=TIMEOUT)
+        finally:
+            transport.close()
+
+    def _carry_out(
+        self, make: Callable[[Mapping[Seat, AuthState]], Phase | None], found: Survey, progress: Progress
+    ) -> Survey:
+        """Carry out the phase that `make` gives, if any.
+
+        Then survey the servers again with new logins, and return the result.
+        """
+        phase = make(found.standings)
+        if phase is None:
+            return found
+        with PhaseFrame(self.require_lock, progress, self.record).running(phase):
+            refusals = self._send(phase, found)
+            after = self.survey([*found.standings, *found.silences], anew=True)
+            left = make(after.standings)
+            unmet = {step.node for step in left.steps} if left is not None else set()
+            unmet |= {step.node for step in phase.steps if step.node not in after.standings}
+            if unmet:
+                raise _not_admitted(unmet, f"refused a step: '{phase.name}' {refusals}".rstrip())
+        return after
+
+    def _send(self, phase: Phase, found: Survey) -> str:
+        """Send each step with the login that works for its server.
+
+        Returns the first error message, without passwords.
+        """
+        said = ""
+        for login in dict.fromkeys(found.entered[step.node] for step in phase.steps):
+            steps = [step for step in phase.steps if found.entered[step.node] == login]
+            batches = {step.node: self._commands(step, found.standings[step.node]) for step in steps}
+            for answer in self.ask_as(login, batches).values():
+                replies = [] if isinstance(answer, Silence) else answer
+                errors = [r.message for r in replies if isinstance(r, ReplyError)]
+                said = said or f"({answer.reason})" if isinstance(answer, Silence) else said or " ".join(errors[:1])
+        return said
+
+    def _commands(self, step: Step, now: AuthState) -> tuple[Command, ...]:
+        match step:
+            case AdmitPassword():
+                return admit_commands(self.security)
+            case UsePassword(user=user):
+                return use_commands(self.security, user)
+            case RetirePassword():
+                return retire_commands(self.security, now)
+            case SetUsers(users=names):
+                return set_commands(self.security, names)
+            case LimitUsers():
+                return limit_commands(self.security, now)
+            case _:
+                raise ValueError(f"a {type(step).__name__} is no step of a rotation")
+
+
+@dataclass
+class _Doors:
+    """A `ports.Transport` that uses a different login for each server."""
+
+    rotation: Rotation
+    found: Survey
+
+    def ask(self, requests: Mapping[Seat, Sequence[Command]], *, timeout: float) -> dict[Seat, Answer]:
+        """See `ports.Transport.ask`."""
+        usual = self.rotation.security.login
+        others = {e: login for e, login in self.found.entered.items() if login != usual}
+        answers = self.rotation.main.ask({e: b for e, b in requests.items() if e not in others}, timeout=timeout)
+        for login in dict.fromkeys(others.values()):
+            batches = {e: batch for e, batch in requests.items() if e in others and others[e] == login}
+            answers |= self.rotation.ask_as(login, batches)
+        return {seat: answers[seat] for seat in requests if seat in answers}
+
+    def endpoint(self, seat: Seat) -> Endpoint:
+        """See `ports.Addresses.endpoint`."""
+        return self.rotation.main.endpoint(seat)
+
+    def close(self) -> None:
+        """See `ports.Transport.close`. Does nothing, because it keeps no connections open."""
+
+
+def refused(seats: Sequence[Seat], security: Security, who: str = "") -> ObservationError:
+    """The error ``password-refused``: running servers reject every login in `cluster.yml`."""
+    fields = " or ".join([*(f"security.{name.value}" for name in passwords(security)), *_named(security)])
+    if not fields:
+        hint = (
+            "give the servers' password as security.password. To remove the password: with the old cluster.yml, stop the "
+            f"cluster, which keeps its saved data:  shardwright remove {ENVIRONMENT} --data allow=stops-servers  and deploy "
+            "with the new one"
+        )
+        text = f"{who}{_listed(seats)} refused access without a password"
+        return ObservationError("password-refused", text, hint=hint)
+    return ObservationError(
+        "password-refused",
+        f"{who}{_listed(seats)} refused {fields}",
+        hint="use the servers' current password; to change it, keep it as security.previous beside the new one. If it is "
+        "lost:  shardwright explain incidents",
+    )
+
+
+def _named(security: Security) -> tuple[str, ...]:
+    names = ", ".join(user.name for user in security.others if user.enabled)
+    return (f"the users {names}",) if names else ()
+
+
+def _may_not(answer: Answer) -> bool:
+    """Whether the server rejected the command because the user lacks the right."""
+    replies = [] if isinstance(answer, Silence) else answer
+    return any(isinstance(reply, ReplyError) and lacks_right(reply.message) for reply in replies)
+
+
+def _again(phase: Phase, standings: Mapping[Seat, AuthState]) -> Phase | None:
+    """The steps of `phase` that still have to be done. `phase` sets users."""
+    steps = tuple(step for step in phase.steps if step.node in standings and standings[step.node].to_set)
+    return replace(phase, steps=steps) if steps else None
+
+
+def _not_admitted(seats: Iterable[Seat], why: str) -> ApplyError:
+    return ApplyError(
+        "password-not-admitted",
+        f"{_listed(sorted(seats))} {why}",
+        hint="all servers can still log in to each other; fix what the server reports, then run the same command again",
+    )
+
+
+def _is_logged_in(answer: Answer) -> bool:
+    """A user who may not send PING has logged in, too. The role `exporter` is such a user on Sentinels."""
+    if isinstance(answer, Silence):
+        return False
+    return not isinstance(answer[0], ReplyError) or lacks_right(answer[0].message)
+
+
+def _listed(seats: Sequence[Seat]) -> str:
+    shown = ", ".join(map(str, seats[:6]))
+    return shown + (f" and {len(seats) - 6} more" if len(seats) > 6 else "")

@@ -1,0 +1,1 @@
+"""The parts of `members.settings` that have effects."""

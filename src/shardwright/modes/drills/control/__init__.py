@@ -1,1 +1,0 @@
-"""The parts of `modes.drills` that have effects."""

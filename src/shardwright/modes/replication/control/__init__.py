@@ -1,1 +1,0 @@
-"""The parts of `modes.replication` that have effects."""

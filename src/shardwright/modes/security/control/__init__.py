@@ -1,1 +1,0 @@
-"""The parts of `modes.security` that have effects."""

@@ -1,1 +1,0 @@
-"""The parts of `modes.settings` that have effects."""
