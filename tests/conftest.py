@@ -20,9 +20,9 @@ PASSED = pytest.StashKey[set[str]]()
 
 # pytest shows the values of a failed `assert` only in test files, and in these modules.
 pytest.register_assert_rewrite(
-    "tests.engine.data_safety.data_files",
-    "tests.engine.security.rotation",
-    "tests.engine.sentinel.forming",
+    "tests.integration.data_safety.data_files",
+    "tests.integration.security.rotation",
+    "tests.integration.sentinel.forming",
     "tests.integration.data_safety.copies",
     "tests.integration.data_safety.lab_project",
     "tests.integration.data_safety.outages",

@@ -16,6 +16,8 @@ from tests.kit.projects.environments import ROOT
 STORY = """
 import pytest
 
+pytestmark = pytest.mark.independent
+
 @pytest.fixture(scope="class")
 def done():
     return []
@@ -46,9 +48,9 @@ def test_second():
     assert done == ["first"]
 """
 SECONDS = {
-    "tests/engine/test_story.py::TestInOrder::test_first": 20,
-    "tests/engine/test_story.py::TestInOrder::test_second": 20,
-    "tests/engine/test_story.py::test_alone": 10,
+    "tests/integration/cluster/test_story.py::TestInOrder::test_first": 20,
+    "tests/integration/cluster/test_story.py::TestInOrder::test_second": 20,
+    "tests/integration/cluster/test_story.py::test_alone": 10,
     "tests/integration/test_shared.py::test_first": 30,
     "tests/integration/test_shared.py::test_second": 11,
     "tests/integration/test_gone.py::test_gone": 5,
@@ -60,11 +62,13 @@ def project(tmp_path: Path) -> Path:
     shutil.copytree(ROOT / "tests/kit/lab", tmp_path / "tests/kit/lab")
     for name in ("conftest.py", "kit/__init__.py", "kit/durations.py", "kit/outcomes.py", "kit/scheduling.py"):
         shutil.copy(ROOT / "tests" / name, tmp_path / "tests" / name)
-    for name, text in (("engine/test_story.py", STORY), ("integration/test_shared.py", SHARED)):
-        (tmp_path / "tests" / name).parent.mkdir()
+    for name, text in (("integration/cluster/test_story.py", STORY), ("integration/test_shared.py", SHARED)):
+        (tmp_path / "tests" / name).parent.mkdir(parents=True, exist_ok=True)
         (tmp_path / "tests" / name).write_text(text)
     (tmp_path / "tests/durations.json").write_text(json.dumps(SECONDS))
-    (tmp_path / "pytest.ini").write_text("[pytest]\npythonpath = .\ntestpaths = tests\nmarkers = long\n")
+    (tmp_path / "pytest.ini").write_text(
+        "[pytest]\npythonpath = .\ntestpaths = tests\nmarkers =\n  long\n  independent\n"
+    )
     (tmp_path / ".gitignore").write_text("build\n__pycache__\n")
     return tmp_path
 
@@ -93,7 +97,7 @@ def test_parts_stand_alone_take_equal_time_and_have_each_test_once(project: Path
 def test_a_run_with_processes_starts_with_the_longest_group_and_leaves_out_long_tests(project: Path) -> None:
     assert passed(project, "-n1", "--dist=loadfile") == [
         "tests/integration/test_shared.py::test_first",
-        "tests/engine/test_story.py::TestInOrder::test_first",
+        "tests/integration/cluster/test_story.py::TestInOrder::test_first",
     ]
 
 
@@ -109,8 +113,8 @@ def test_a_continued_run_repeats_what_its_tests_build_on(project, processes):
     commit(project)
     assert len(passed(project, "--long", "-k", "not test_second")) == 6
     assert sorted(passed(project, "--long", "--since=HEAD", *processes)) == [
-        "tests/engine/test_story.py::TestInOrder::test_first",
-        "tests/engine/test_story.py::TestInOrder::test_second",
+        "tests/integration/cluster/test_story.py::TestInOrder::test_first",
+        "tests/integration/cluster/test_story.py::TestInOrder::test_second",
         "tests/integration/test_shared.py::test_first",
         "tests/integration/test_shared.py::test_second",
     ]
@@ -121,13 +125,13 @@ def test_the_list_has_only_the_tests_that_have_not_passed(project):
     passed(project, "--long", "-k", "not test_second")
     listed = output_of(project, "--long", "--since=HEAD", "--co", "-q")
     assert [line for line in listed if "::" in line] == [
-        "tests/engine/test_story.py::TestInOrder::test_second",
+        "tests/integration/cluster/test_story.py::TestInOrder::test_second",
         "tests/integration/test_shared.py::test_second",
     ]
 
 
 def test_an_update_keeps_the_durations_of_tests_that_did_not_run(project: Path) -> None:
-    passed(project, "tests/integration", SHARDWRIGHT_UPDATE_DURATIONS="1")
+    passed(project, "tests/integration/test_shared.py", SHARDWRIGHT_UPDATE_DURATIONS="1")
     too_short, gone = "tests/integration/test_shared.py::test_first", "tests/integration/test_gone.py::test_gone"
     kept = {test: seconds for test, seconds in SECONDS.items() if test not in (too_short, gone)}
     assert json.loads((project / "tests/durations.json").read_text()) == kept

@@ -24,7 +24,7 @@ ELSEWHERE = {
     f"{TYPED}::test_doing_what_the_hint_says_ends_the_problem": "spec-missing environment-exists drill-unconfirmed",
     f"{TYPED}::test_hints_lead_from_servers_that_do_not_run_to_the_deploy": "server-unreachable servers-not-running",
     f"{TYPED}::test_the_option_of_the_hint_allows_what_was_refused": " ".join(CONSENTS),
-    "engine/sentinel/test_sentinel_mutations.py::"
+    "integration/sentinel/test_sentinel_mutations.py::"
     "test_a_replica_at_a_wrong_address_is_found_and_the_hint_repairs_it": "address-differs",
     "integration/ansible/test_ansible_lab.py::test_each_failure_has_its_code_and_can_be_repaired": "sudo-refused",
     "integration/deploy/test_edits_lab.py::test_another_user": "user-changed",

@@ -1,16 +1,32 @@
-"""Real hosts and a real Kubernetes for tests. No two processes of tests share one, nor do two checkouts."""
+"""Real servers, hosts and Kubernetes for tests. No two processes of tests share one, nor do two checkouts."""
 
 from __future__ import annotations
 
 import os
 from collections.abc import Iterator
+from pathlib import Path
 from zlib import crc32
 
 import pytest
+from tests.kit.engines.releases import release_or_skip
 from tests.kit.kubernetes import KubernetesCluster, cluster_for_tests
 from tests.kit.lab import Lab
 from tests.kit.pods.tool_image import import_tool
 from tests.kit.projects.environments import ROOT
+
+from shardwright.modes.cluster.control import run
+
+
+@pytest.fixture
+def binary(request: pytest.FixtureRequest) -> Path:
+    """Of the release that `each_release` gives; else the test is skipped with the reason."""
+    return release_or_skip(*request.param)
+
+
+@pytest.fixture
+def short_ban(monkeypatch: pytest.MonkeyPatch) -> None:
+    """A run that forgot somebody looks once more after 3 s, and not after the servers' ban: for tests of something else."""
+    monkeypatch.setattr(run, "BAN", 3.0)
 
 
 @pytest.fixture(scope="module")

@@ -11,14 +11,16 @@ import random
 import re
 from collections import defaultdict
 from collections.abc import Container, Iterable, Mapping, Sequence
+from functools import cache
+from pathlib import Path
 from typing import NamedTuple
 
 from xdist.scheduler import LoadFileScheduling
 from xdist.workermanage import WorkerController
 
+ROOT = Path(__file__).parents[2]
 INDEPENDENT = (
     "tests/contract/",
-    "tests/engine/",
     "tests/properties/",
     "tests/simulation/",
     "tests/integration/conditions/test_conditions.py",
@@ -27,7 +29,8 @@ INDEPENDENT = (
     "tests/integration/deploy/test_way_back.py::test_the_way_back_of_a_cluster",
     "tests/integration/deploy/test_way_back.py::test_the_way_back_with_sentinels",
 )
-"""Here, each class is a group, and so is each test outside of a class. They have no fixed ports or names of labs."""
+"""Here, and in files with the marker `independent`, each class is a group, and so is each test outside of a class.
+They have no fixed ports or names of labs."""
 
 
 class Part(NamedTuple):
@@ -46,9 +49,15 @@ def file_of(test: str) -> str:
     return test.partition("::")[0]
 
 
+@cache
+def is_marked_independent(file: str) -> bool:
+    """xdist tells its scheduler only the IDs of tests, and not their markers. So this reads the file."""
+    return "pytest.mark.independent" in (ROOT / file).read_text()
+
+
 def group_of(test: str) -> str:
     """The name of the group of the test with this ID."""
-    if not test.startswith(INDEPENDENT):
+    if not test.startswith(INDEPENDENT) and not is_marked_independent(file_of(test)):
         return file_of(test)
     file, *classes, _ = test.partition("[")[0].split("::")
     return f"{file}::{classes[0]}" if classes else test

@@ -1,6 +1,6 @@
 """A primary is reinstalled, and each of its replicas runs, restarts, or loses its data, too. Every combination is tried.
 
-The tests hold empty servers as the guard does. `tests/engine/data_safety/test_lost_data.py` shows that on real servers.
+The tests hold empty servers as the guard does. `tests/integration/data_safety/test_lost_data.py` shows that on real servers.
 """
 
 from __future__ import annotations

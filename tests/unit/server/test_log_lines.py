@@ -1,4 +1,4 @@
-"""The times of lines in a log file. `tests/engine/cli/test_logs.py` reads what real servers write."""
+"""The times of lines in a log file. `tests/integration/cli/test_logs.py` reads what real servers write."""
 
 from __future__ import annotations
 

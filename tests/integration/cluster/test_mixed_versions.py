@@ -1,0 +1,73 @@
+"""A cluster of Redis 7.0 in which one server runs 8.0, whose snapshots the others can't read."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from dataclasses import replace
+from pathlib import Path
+
+import pytest
+from tests.kit.engines.releases import release_or_skip
+from tests.kit.loopback.clusters import Lab, assert_kept, fail_over, fill, found, lab, linked
+from tests.kit.loopback.servers_supervisor import ServersSupervisor
+from tests.kit.waiting import wait_for
+
+from shardwright.errors import PlanError
+from shardwright.model.report import Report
+from shardwright.modes.cluster.control.run import form_and_verify
+
+pytestmark = [pytest.mark.engine, pytest.mark.independent]
+
+PRIMARY, NEWER, OLDER = SHARD = (0, 3, 6)
+NEEDS_RESTART = {"tcp-backlog": "400"}
+
+
+@pytest.fixture
+def made(tmp_path: Path) -> Iterator[Lab]:
+    with lab(
+        tmp_path, 9, replicas=2, binary=release_or_skip("redis", "7.0"), settings={"appendonly": "yes"}
+    ) as cluster:
+        assert cluster.deploy().healthy
+        assert deploy(cluster, upgrade(cluster, NEWER)).healthy
+        yield cluster
+
+
+def deploy(made: Lab, supervisor: ServersSupervisor) -> Report:
+    return form_and_verify(made.topology, replace(made.context(), supervisor=supervisor)).report
+
+
+def upgrade(made: Lab, *numbers: int) -> ServersSupervisor:
+    return ServersSupervisor([made.servers[n] for n in numbers], binary=release_or_skip("redis", "8.0"))
+
+
+def restart(made: Lab, number: int) -> ServersSupervisor:
+    return ServersSupervisor([made.servers[number]], settings=NEEDS_RESTART)
+
+
+def test_a_restart_hands_over_to_the_older_replica(made: Lab) -> None:
+    pairs = fill(made)
+    assert deploy(made, restart(made, PRIMARY)).healthy
+    assert "cmdstat_cluster|failover" in made[OLDER].info("commandstats")
+    assert "cmdstat_cluster|failover" not in made[NEWER].info("commandstats")
+    assert_kept(made, pairs)
+
+
+@pytest.mark.long
+def test_stranded_replicas_are_named_and_upgraded_one_by_one(made: Lab) -> None:
+    pairs = fill(made)
+    keys = made[PRIMARY].dbsize()
+    fail_over(made[NEWER])
+    wait_for(lambda: linked(made[PRIMARY]) and linked(made[OLDER]))
+    for number in (PRIMARY, OLDER):
+        made.servers[number].stop()
+        made.servers[number].start()
+    wait_for(lambda: made[NEWER].info("stats")["sync_full"] >= 4)
+
+    report = deploy(made, upgrade(made, PRIMARY))
+    assert [finding.subject for finding in found(report, "engine-older")] == [made.servers[OLDER].seat.name]
+    with pytest.raises(PlanError, match="engine-older"):
+        deploy(made, restart(made, NEWER))
+
+    assert deploy(made, upgrade(made, OLDER)).healthy
+    assert [made[number].dbsize() for number in SHARD] == [keys] * 3
+    assert_kept(made, pairs)
