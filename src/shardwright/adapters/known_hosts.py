@@ -13,14 +13,15 @@ import os
 import re
 import time
 from collections.abc import Iterable, Iterator
-from dataclasses import dataclass
 from pathlib import Path
+
+from shardwright.model.frozen import frozen
 
 AUTHORITY = "@cert-authority"
 REVOKED = "@revoked"
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class Entry:
     """One line. `marker` is empty for a host's own key, and `key` is in the wire format of ssh."""
 

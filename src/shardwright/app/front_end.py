@@ -3,11 +3,12 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Collection, Mapping
-from dataclasses import dataclass, field
+from dataclasses import field
 from typing import TYPE_CHECKING
 
 from shardwright.app.session import Session, warn_on_stderr
 from shardwright.errors import ShardwrightError
+from shardwright.model.frozen import frozen
 from shardwright.model.option_words import Wording
 from shardwright.model.progress import Progress, no_progress
 from shardwright.model.run import Command
@@ -19,7 +20,7 @@ if TYPE_CHECKING:
     from shardwright.platforms.hosts.control.connections import Connections
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class Operations:
     """The user's own steps for each host of a reboot, in place of a command.
 
@@ -32,7 +33,7 @@ class Operations:
     run: Callable[[HostSpec, float], None]
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class FrontEnd:
     """What a front end gives to a run.
 

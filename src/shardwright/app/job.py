@@ -4,22 +4,23 @@ from __future__ import annotations
 
 from abc import ABC, abstractmethod
 from collections.abc import Iterable
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from typing import Generic, TypeVar
 
 from shardwright.errors import ShardwrightError
+from shardwright.model.frozen import frozen
 from shardwright.model.plan import Phase, Plan
 from shardwright.model.progress import PhaseProgress
 
 JobStep = TypeVar("JobStep")
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class PlatformStep:
     """Base of the steps that hosts or Kubernetes carry out. The platform lists them among its changes, as they happen."""
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class HostStep(PlatformStep):
     """A step on one host. `action` begins with a verb."""
 
@@ -30,7 +31,7 @@ class HostStep(PlatformStep):
         return f"{self.host}: {self.action}"
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class ReadingStep:
     """Base of the steps that change nothing, such as a comparison. They are shown, but not recorded as changes."""
 

@@ -2,9 +2,8 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
-
 from shardwright.errors import ShardwrightError
+from shardwright.model.frozen import frozen
 from shardwright.model.placement import PlaceForecast, Placement
 from shardwright.model.plan import Plan
 from shardwright.model.seat import Seat
@@ -13,7 +12,7 @@ from shardwright.spec.memory_room import HostMemory
 from shardwright.spec.model import ClusterSpec
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class Preview:
     """Everything that a deploy would do.
 

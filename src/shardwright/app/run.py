@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import ExitStack
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from functools import partial
 from pkgutil import resolve_name
 from platform import system
@@ -22,6 +22,7 @@ from shardwright.app.request import Request
 from shardwright.app.session import Session, Stage
 from shardwright.app.verbs import VERBS, Dry, Lock, Login, Verb, verb_of
 from shardwright.errors import ApplyError, PlanError, ServersSilent, ShardwrightError, unchanged
+from shardwright.model.frozen import frozen
 from shardwright.model.option_words import Wording
 from shardwright.model.report import Report
 from shardwright.model.run import RunRecord
@@ -31,7 +32,7 @@ from shardwright.platforms.hosts.platform import HostsPlatform
 from shardwright.report import ledger
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class Outcome:
     """How a run ended, unless it raised an error.
 

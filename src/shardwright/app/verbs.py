@@ -7,10 +7,11 @@ to be imported by what it uses.
 from __future__ import annotations
 
 from collections.abc import Mapping
-from dataclasses import dataclass, field, replace
+from dataclasses import field, replace
 from enum import Enum, auto
 
 from shardwright.app.request import Into, Request
+from shardwright.model.frozen import frozen
 from shardwright.model.run import Command
 
 
@@ -48,7 +49,7 @@ class Dry(Enum):
     SKIPS = auto()
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class HostsOnly:
     """The code and the hint with which a verb refuses pods."""
 
@@ -56,7 +57,7 @@ class HostsOnly:
     hint: str
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class Subcommand:
     """The command of a verb that only reads its options and runs. Other verbs have a function in `frontends.cli`.
 
@@ -73,7 +74,7 @@ class Subcommand:
     runs_script: bool = False
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class Role:
     """The Ansible role of a verb, which has the verb's name, and its module. `scripts/verb_files` writes both.
 
@@ -109,7 +110,7 @@ class Role:
         return "arguments" in self.older_names.values()
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class Verb:
     """One row.
 

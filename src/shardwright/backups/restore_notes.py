@@ -9,9 +9,10 @@ from __future__ import annotations
 import json
 import re
 from collections.abc import Iterable, Mapping, Sequence
-from dataclasses import dataclass, field
+from dataclasses import field
 from typing import Any
 
+from shardwright.model.frozen import frozen
 from shardwright.server.function_libraries import RESTORE_NOTES
 from shardwright.server.write_counts import WriteCounts
 
@@ -21,7 +22,7 @@ KEPT = 50
 _FIELDS = re.compile(rb"^-- (\{.*\})$", re.MULTILINE)
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class RestoreNote:
     """One restore.
 
@@ -56,7 +57,7 @@ class RestoreNote:
         return self.chooses_like(other) and self.overwrites >= other.overwrites
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class RestoreNotes:
     """The notes of a deployment, the oldest first. `serial` grows with each change."""
 

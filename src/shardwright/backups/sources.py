@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass
 
 from shardwright.errors import PlanError
 from shardwright.model.backup import CopyShard, ShardSnapshot
+from shardwright.model.frozen import frozen
 from shardwright.model.seat import Seat
 from shardwright.model.shard_state import ShardState
 from shardwright.model.wording import size
@@ -17,7 +17,7 @@ UNKNOWN_ROOM = 256 << 20
 """Bytes that forks may take together on a host whose free memory is not known."""
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class Fork:
     """The fork with which a server makes a snapshot.
 

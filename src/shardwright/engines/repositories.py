@@ -7,11 +7,12 @@ Sources: Redis's installation pages for APT and RPM (redis/docs), Valkey's publi
 from __future__ import annotations
 
 from collections.abc import Mapping
-from dataclasses import dataclass
 from types import MappingProxyType
 
+from shardwright.model.frozen import frozen
 
-@dataclass(frozen=True, slots=True)
+
+@frozen
 class Layout:
     """The part of a maker's site for one package manager. `path` and `key` are relative to the site."""
 
@@ -21,7 +22,7 @@ class Layout:
     suite: str = ""
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class Maker:
     """The site of a maker."""
 

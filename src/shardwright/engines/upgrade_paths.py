@@ -8,14 +8,14 @@ RDB files of older versions, and no rule relies on a server that reads newer one
 from __future__ import annotations
 
 from collections.abc import Callable
-from dataclasses import dataclass
 
 from shardwright.engines.version import Version, VersionRange
+from shardwright.model.frozen import frozen
 from shardwright.model.hazard_kind import HazardKind
 from shardwright.model.plan import Hazard
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class Blocked:
     """Why a direct upgrade is impossible: a stable code, the reason, and what to do instead."""
 
@@ -24,7 +24,7 @@ class Blocked:
     way: str
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class _Rule:
     """Blocks the change from `product` to `target` if both tests are true for their series (major, minor)."""
 

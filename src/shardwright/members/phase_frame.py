@@ -7,17 +7,17 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
-from dataclasses import dataclass
 
 from shardwright.errors import ApplyError
 from shardwright.members.applied_phases import PhaseRecord
+from shardwright.model.frozen import frozen
 from shardwright.model.plan import Phase
 from shardwright.model.progress import PhaseProgress, Progress, reporting
 from shardwright.model.wording import count
 from shardwright.ports import RequireLock
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class PhaseFrame:
     """The frame for the phases of one run.
 

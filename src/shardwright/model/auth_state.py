@@ -5,8 +5,10 @@ Holds the names of passwords, never a password or its hash, so values can be com
 
 from __future__ import annotations
 
-from dataclasses import dataclass, field
+from dataclasses import field
 from enum import StrEnum
+
+from shardwright.model.frozen import frozen
 
 DEFAULT = "default"
 """The user of clients that log in without a user name."""
@@ -36,7 +38,7 @@ class Credential(StrEnum):
     NOTHING = "nothing"
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class AuthState:
     """The users of one server, and how the server logs in to its primary.
 

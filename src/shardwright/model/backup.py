@@ -4,17 +4,18 @@ from __future__ import annotations
 
 import sys
 from collections.abc import Mapping
-from dataclasses import dataclass, field
+from dataclasses import field
 from enum import StrEnum
 
 from shardwright.model.backup_owner import Owner
+from shardwright.model.frozen import frozen
 from shardwright.model.seat import Seat
 from shardwright.model.server_modules import ModuleState
 from shardwright.model.slots import ALL_SLOTS, SlotSet
 from shardwright.model.wording import count, size
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class CopyShard:
     """Make a snapshot of a shard on `node` and download it. For `memory` and `databases`, see `ShardSnapshot`."""
 
@@ -30,7 +31,7 @@ class CopyShard:
         return f"copy {self.shard} from {self.node} ({role}; {count(self.keys, 'key')}, {size(self.memory)} in memory)"
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class RestoreShard:
     """Write the keys of one snapshot to the cluster, each to the primary that owns its slot. `size` is in bytes."""
 
@@ -42,7 +43,7 @@ class RestoreShard:
         return f"write {count(self.keys, 'key')} of {self.shard} ({size(self.size)})"
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class LoadFunctions:
     """Load the function libraries of a backup set on a primary."""
 
@@ -53,7 +54,7 @@ class LoadFunctions:
         return f"load the functions {', '.join(self.libraries)} on {self.node}"
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class SaveSnapshot:
     """Make a server save its data to its disk, after a restore, a move or an eviction."""
 
@@ -63,7 +64,7 @@ class SaveSnapshot:
         return f"save a snapshot on {self.node}"
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class RestoredKeys:
     """What became of the keys of a backup.
 
@@ -104,7 +105,7 @@ class SnapshotCheck(StrEnum):
     """Its server has sent it to the end."""
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class SnapshotCounts:
     """What a snapshot has: keys, keys with an expiry, and function libraries."""
 
@@ -113,7 +114,7 @@ class SnapshotCounts:
     functions: int
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class ShardSnapshot:
     """The snapshot of one shard.
 
@@ -159,7 +160,7 @@ class ShardSnapshot:
         return self.counts.expiring if self.counted else sys.maxsize
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class BackupSet:
     """A finished backup.
 

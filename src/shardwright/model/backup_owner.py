@@ -8,12 +8,13 @@ from __future__ import annotations
 import hashlib
 import json
 from collections.abc import Mapping
-from dataclasses import dataclass, field
+from dataclasses import field
 
+from shardwright.model.frozen import frozen
 from shardwright.model.wording import listed
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class Owner:
     """A deployment on hosts or in pods. An empty text is not known, or does not apply.
 

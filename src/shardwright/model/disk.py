@@ -6,10 +6,12 @@ All times are seconds since 1970, by the clock of the machine that runs shardwri
 from __future__ import annotations
 
 from collections.abc import Mapping
-from dataclasses import dataclass, field
+from dataclasses import field
+
+from shardwright.model.frozen import frozen
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class Position:
     """How far one copy of a shard has come. An append-only file has no replication history, so times stand in for it.
 
@@ -40,7 +42,7 @@ class Position:
     blank: bool = False
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class Start:
     """The last start of a server.
 
@@ -55,7 +57,7 @@ class Start:
     allowed: bool = False
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class FailedReplica:
     """A replica that a node of a cluster had marked as failed when that node crashed, while the replica's primary was well.
 
@@ -70,7 +72,7 @@ class FailedReplica:
     noted: float
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class Disk:
     """The data directory of one server.
 

@@ -5,8 +5,9 @@ Each drift says how it is fixed, because that decides when: `LIVE` at any time, 
 
 from __future__ import annotations
 
-from dataclasses import dataclass
 from enum import StrEnum
+
+from shardwright.model.frozen import frozen
 
 
 class Truth(StrEnum):
@@ -35,7 +36,7 @@ class Fix(StrEnum):
     PERSON = "person"
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class Drift:
     """One difference. `subject` is a node, host or shard; `name` is the setting, path or other thing that differs.
 

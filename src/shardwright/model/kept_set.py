@@ -3,12 +3,13 @@
 from __future__ import annotations
 
 import re
-from dataclasses import dataclass
+
+from shardwright.model.frozen import frozen
 
 _SOURCE = re.compile(r"([^/]+)/aside/(\d{8}T\d{6}Z\+*)/?")
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class KeptSet:
     """The directory ``aside/TIME`` in the data directory of a server. Users write ``SERVER/aside/TIME``."""
 

@@ -8,8 +8,9 @@ from __future__ import annotations
 
 import json
 from collections.abc import Iterable, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import replace
 
+from shardwright.model.frozen import frozen
 from shardwright.model.slots import SlotSet
 
 FORMAT = 1
@@ -21,7 +22,7 @@ TOLERANCE = 0.1
 """The share by which a count may change before the record is renewed."""
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class KeyCount:
     """The keys in some slots. Without a cluster, these are all slots.
 
@@ -36,7 +37,7 @@ class KeyCount:
     missed: int = 0
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class KeyRecord:
     """The counts of all shards, and when they were `written`, in seconds since 1970."""
 

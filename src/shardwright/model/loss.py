@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+from shardwright.model.frozen import frozen
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class Loss:
     """`adopt` refuses it, unless the user gives `name` to ``--drop``. `remedy` says how to keep it."""
 

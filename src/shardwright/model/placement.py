@@ -2,13 +2,12 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
-
 from shardwright.errors import ShardwrightError
+from shardwright.model.frozen import frozen
 from shardwright.model.seat import Seat
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class PlacedServer:
     """A server and its seat. `shard` is empty for a spare; `role` is ``primary``, ``replica`` or ``spare``."""
 
@@ -17,7 +16,7 @@ class PlacedServer:
     role: str
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class DomainLoss:
     """Whether the deployment survives the loss of any one failure domain at a level: ``host``, ``rack`` or ``zone``."""
 
@@ -26,7 +25,7 @@ class DomainLoss:
     message: str
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class Placement:
     """All servers, shard by shard, and whether the deployment survives the loss of a failure domain."""
 
@@ -34,7 +33,7 @@ class Placement:
     losses: tuple[DomainLoss, ...]
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class HostResources:
     """What a host gives to its servers: the engine's `version`, or empty; and `memory` in bytes, or 0, if unknown."""
 
@@ -42,7 +41,7 @@ class HostResources:
     memory: int
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class NeededPorts:
     """TCP ports that a firewall must open, what they are for, and who must reach them; all in words."""
 
@@ -51,7 +50,7 @@ class NeededPorts:
     sources: str
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class PlaceForecast:
     """What a deploy would do at one place, such as a host.
 

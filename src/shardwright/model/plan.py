@@ -8,12 +8,13 @@ is sent.
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
-from dataclasses import dataclass, field
+from dataclasses import field
 from enum import StrEnum
 from typing import TYPE_CHECKING, Generic
 
 from shardwright.model.backup import SaveSnapshot
 from shardwright.model.endpoint import NodeId
+from shardwright.model.frozen import frozen
 from shardwright.model.hazard_kind import HazardKind
 from shardwright.model.seat import Seat
 from shardwright.model.security_steps import (
@@ -40,7 +41,7 @@ else:  # Python 3.11 knows no defaults
     AnyStep_co = TypeVar("AnyStep_co", covariant=True)
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class Configure:
     """Change a setting of a running server.
 
@@ -67,7 +68,7 @@ class Configure:
         return " for a while" if self.temporary else " after a new snapshot" if self.after_snapshot else ""
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class SetEpoch:
     """Set the config epoch of a node that knows no other nodes."""
 
@@ -78,7 +79,7 @@ class SetEpoch:
         return f"set config epoch {self.epoch} on {self.node}"
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class RaiseEpoch:
     """Give a node or a Sentinel an epoch above those that silent members can reach by their own elections."""
 
@@ -88,7 +89,7 @@ class RaiseEpoch:
         return f"raise the epoch of {self.node}"
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class AddSlots:
     """Assign slots without an owner to a primary."""
 
@@ -99,7 +100,7 @@ class AddSlots:
         return f"assign {len(self.slots):,} slots ({self.slots}) to {self.node}"
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class RestoreSlots:
     """Replace the keys of a primary without slots by those that a backup has in `slots`."""
 
@@ -110,7 +111,7 @@ class RestoreSlots:
         return f"restore the keys of {len(self.slots):,} slots ({self.slots}) on {self.node}"
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class Meet:
     """Introduce `node` to `peer` with CLUSTER MEET."""
 
@@ -121,7 +122,7 @@ class Meet:
         return f"introduce {self.node} to {self.peer}"
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class Replicate:
     """Make `node` a replica of `primary`. `primary_id` is the primary's node ID; only a cluster needs it."""
 
@@ -133,7 +134,7 @@ class Replicate:
         return f"make {self.node} a replica of {self.primary}"
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class ForceFullResync:
     """Make `node` take a full copy of `primary`, although it could resynchronise partially."""
 
@@ -144,7 +145,7 @@ class ForceFullResync:
         return f"force a full sync from {self.primary} to {self.node}"
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class CopyFunctions:
     """Load function libraries of the primary `source` on `node`, which has no libraries with these names."""
 
@@ -156,7 +157,7 @@ class CopyFunctions:
         return f"copy the functions {', '.join(self.libraries)} from {self.source} to {self.node}"
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class Failover:
     """Promote the replica `node` in place of `primary`, by a manual failover that loses no writes."""
 
@@ -167,7 +168,7 @@ class Failover:
         return f"fail over from {self.primary} to {self.node}"
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class Promote:
     """Make the replica `node` a primary without its former one, which is gone. With `voted`, the primaries elect it."""
 
@@ -178,7 +179,7 @@ class Promote:
         return f"make {self.node} the primary"
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class SetAside:
     """Stop `node`, and move its data files aside, so that it copies another member. `why` is the reason in words."""
 
@@ -189,7 +190,7 @@ class SetAside:
         return f"move the files of {self.node} aside: {self.why}"
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class Lead:
     """Tell the guard of the stopped primary `node` to start it with its own files, without waiting for other members."""
 
@@ -199,7 +200,7 @@ class Lead:
         return f"let {self.node} start as the primary with its own files"
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class Forget:
     """Make `node` forget the node with this ID. With `may_return`, a server may still have that ID."""
 
@@ -211,7 +212,7 @@ class Forget:
         return f"forget {self.id[:8]} on {self.node}"
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class Reset:
     """Delete all data of a node and make it forget its cluster. `keys` is the number of keys that this deletes."""
 
@@ -222,7 +223,7 @@ class Reset:
         return f"reset {self.node}" + (f", deleting {self.keys:,} keys" if self.keys else "")
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class RewriteAof:
     """Rewrite the append-only file of a node, because it still has keys from before a `Reset` or an eviction."""
 
@@ -232,7 +233,7 @@ class RewriteAof:
         return f"rewrite the append-only file of {self.node}"
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class RefreshTimeSeries:
     """Make the time series module of `node` read the shards of the cluster again."""
 
@@ -242,7 +243,7 @@ class RefreshTimeSeries:
         return f"tell the time series module of {self.node} the shards"
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class Restart:
     """Restart `node` through its service manager. `why` is the reason in words.
 
@@ -383,7 +384,7 @@ class PhaseKind(StrEnum):
     REPAIR = "repair"
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class Phase(Generic[AnyStep_co]):
     """Steps in any order, and the condition that ends the phase. It must hold within `limit` seconds."""
 
@@ -405,7 +406,7 @@ def worded(phases: Iterable[Phase[object]]) -> tuple[str, ...]:
     return tuple(f"{marks[phase.kind]}{step}" for phase in phases for step in phase.steps)
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class Hazard:
     """A reason to ask for consent by name.
 
@@ -429,7 +430,7 @@ class Hazard:
         return f"{self.harm} ({self.way_out})" if self.way_out else self.harm
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class Plan(Generic[AnyStep_co]):
     """Ordered phases, hazards, and a fingerprint: the SHA-256 of the topology and state that the plan is based on."""
 

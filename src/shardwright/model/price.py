@@ -7,10 +7,11 @@ Slots and keys are counted on the live cluster; bytes and times are estimates. W
 from __future__ import annotations
 
 from collections.abc import Iterable
-from dataclasses import dataclass
+
+from shardwright.model.frozen import frozen
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class PhasePrice:
     """The price of one phase.
 
@@ -35,7 +36,7 @@ class PhasePrice:
     seconds: float = 0.0
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class Price:
     """The prices of a plan's phases, in order.
 

@@ -12,6 +12,8 @@ from dataclasses import dataclass
 from enum import StrEnum
 from typing import Protocol
 
+from shardwright.model.frozen import frozen
+
 
 class Moment(StrEnum):
     """What happened to a phase: it started, it still waits or counts, it succeeded, or it failed."""
@@ -22,7 +24,7 @@ class Moment(StrEnum):
     FAILED = "failed"
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class ProgressEvent:
     """One progress message.
 

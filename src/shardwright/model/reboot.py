@@ -2,8 +2,9 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
 from enum import StrEnum
+
+from shardwright.model.frozen import frozen
 
 
 class Turn(StrEnum):
@@ -21,7 +22,7 @@ class Turn(StrEnum):
     DONE = "done"
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class Note:
     """What a host keeps during a run.
 
@@ -38,7 +39,7 @@ class Note:
     age: int = 0
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class BootState:
     """A host at one moment.
 

@@ -5,10 +5,11 @@ Holds values only; `modes.cluster.verify` makes the findings.
 
 from __future__ import annotations
 
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from enum import StrEnum
 
 from shardwright.model.drift import Drift
+from shardwright.model.frozen import frozen
 from shardwright.model.option_words import Wording
 from shardwright.model.slots import SLOT_COUNT, SlotSet
 
@@ -22,7 +23,7 @@ class Severity(StrEnum):
     ERROR = "error"
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class Finding:
     """One fact that was checked: stable code, severity, subject (node, shard or host), message, and what to do."""
 
@@ -33,7 +34,7 @@ class Finding:
     hint: str = ""
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class MemberRow:
     """One node in a table. `lag` is bytes behind its primary (0 for a primary, None if unknown).
 
@@ -54,7 +55,7 @@ class MemberRow:
     resident: int = 0
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class ShardRow:
     """One shard in a table. `primary` is None if the shard has none."""
 
@@ -64,7 +65,7 @@ class ShardRow:
     replicas: tuple[MemberRow, ...]
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class Report:
     """All findings about one cluster in a stable order, and its shards.
 

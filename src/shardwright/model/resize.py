@@ -2,12 +2,11 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
-
+from shardwright.model.frozen import frozen
 from shardwright.model.seat import Seat
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class Resize:
     """What a run has found at its start.
 

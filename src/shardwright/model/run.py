@@ -6,8 +6,9 @@ and the CI page must show failures first.
 
 from __future__ import annotations
 
-from dataclasses import dataclass
 from enum import StrEnum
+
+from shardwright.model.frozen import frozen
 
 
 class Command(StrEnum):
@@ -51,7 +52,7 @@ class Verdict(StrEnum):
     DONE = "done"
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class RunRecord:
     """One run, for the report, the ledger and CI. Its texts are masked when it is written.
 

@@ -5,11 +5,12 @@ from __future__ import annotations
 import hashlib
 import json
 from collections.abc import Mapping
-from dataclasses import dataclass
 from typing import Any
 
+from shardwright.model.frozen import frozen
 
-@dataclass(frozen=True, slots=True)
+
+@frozen
 class SavedPlan:
     """A saved plan, with everything that must be unchanged when it is applied.
 

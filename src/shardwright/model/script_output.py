@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+from shardwright.model.frozen import frozen
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class Output:
     """The lines that a script printed, without control characters. `ok` if it ended with exit code 0."""
 

@@ -2,12 +2,11 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
-
+from shardwright.model.frozen import frozen
 from shardwright.model.seat import Seat
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class AdmitPassword:
     """Make `node` accept `security.password`, and `security.previous` if set, as well as its current passwords."""
 
@@ -17,7 +16,7 @@ class AdmitPassword:
         return f"accept the new password on {self.node}"
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class SetUsers:
     """Give `users` on `node` the passwords and rights that `cluster.yml` lists."""
 
@@ -28,7 +27,7 @@ class SetUsers:
         return f"set {_users(self.users)} on {self.node}"
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class LimitUsers:
     """Remove passwords and rights of `users` on `node` that `cluster.yml` does not list."""
 
@@ -43,7 +42,7 @@ def _users(names: tuple[str, ...]) -> str:
     return f"the user{'s' if len(names) > 1 else ''} {', '.join(names)}"
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class UsePassword:
     """Set the password that `node` logs in to its primary with. `user` is the user name; empty for none."""
 
@@ -54,7 +53,7 @@ class UsePassword:
         return f"replicate with the password on {self.node}" + (f" as user {self.user}" if self.user else "")
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class RetirePassword:
     """Make `node` reject the passwords of `cluster.yml` that are no longer valid.
 
@@ -68,7 +67,7 @@ class RetirePassword:
         return f"refuse {'clients without a password' if self.closing else 'the old password'} on {self.node}"
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class ChangeTls:
     """Change the ports that `node` listens on, or what it encrypts: `what` in words, `settings` as (name, value).
 
@@ -84,7 +83,7 @@ class ChangeTls:
         return f"{self.what} on {self.node}"
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class LoadCertificate:
     """Make `node` reload its certificate and key."""
 

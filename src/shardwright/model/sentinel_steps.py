@@ -2,12 +2,11 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
-
+from shardwright.model.frozen import frozen
 from shardwright.model.seat import Seat
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class Monitor:
     """Make the Sentinel `node` monitor `primary`, with the options and password from `cluster.yml`."""
 
@@ -18,7 +17,7 @@ class Monitor:
         return f"let {self.node} watch {self.primary}"
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class ForgetLost:
     """Make the Sentinel `node` forget all replicas and other Sentinels. It finds running ones again within seconds."""
 
@@ -28,7 +27,7 @@ class ForgetLost:
         return f"let {self.node} forget lost replicas and Sentinels"
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class TellPassword:
     """Give the Sentinel `node` its login for servers and other Sentinels."""
 
@@ -38,7 +37,7 @@ class TellPassword:
         return f"let {self.node} log in with the new password"
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class StopMonitoring:
     """Make the Sentinel `node` forget its primary, with all replicas and other Sentinels."""
 
@@ -48,7 +47,7 @@ class StopMonitoring:
         return f"let {self.node} stop watching"
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class Detach:
     """Take the server `node` out of the deployment. It keeps its data, refuses writes, and disconnects its clients."""
 
@@ -58,7 +57,7 @@ class Detach:
         return f"detach {self.node}"
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class EndFailover:
     """End the pause that an interrupted failover has left on the server `node`, and give `users` their usual rules."""
 

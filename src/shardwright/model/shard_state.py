@@ -2,13 +2,12 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
-
+from shardwright.model.frozen import frozen
 from shardwright.model.seat import Seat
 from shardwright.model.slots import SlotSet
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class ShardState:
     """One shard of a deployment whose servers agree about their roles.
 

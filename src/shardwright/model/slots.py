@@ -10,6 +10,8 @@ import binascii
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
 
+from shardwright.model.frozen import frozen
+
 SLOT_COUNT = 16_384
 
 
@@ -35,7 +37,7 @@ class SlotRange:
         return str(self.first) if self.first == self.last else f"{self.first}-{self.last}"
 
 
-@dataclass(frozen=True, slots=True, repr=False)
+@frozen
 class SlotSet:
     """Set of hash slots. Build it with `of`, `from_ranges` or `parse`; `mask` is its internal form.
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 from dataclasses import dataclass
 
+from shardwright.model.frozen import frozen
 from shardwright.model.wording import count, size
 
 ATTEMPTS = 3
@@ -13,7 +14,7 @@ STANDSTILL = 60.0
 """Seconds without progress after which that is shown instead of the time left."""
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class Work:
     """Work whose time grows with the data.
 

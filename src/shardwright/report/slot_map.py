@@ -6,8 +6,7 @@ show 40 slots, and a slot without an owner would be invisible. In the square, a 
 
 from __future__ import annotations
 
-from dataclasses import dataclass
-
+from shardwright.model.frozen import frozen
 from shardwright.model.report import Report
 from shardwright.model.slots import SLOT_COUNT, SlotRange, SlotSet
 from shardwright.report.text import unowned
@@ -20,7 +19,7 @@ _RINGED = 8
 _MOST_RINGS = 64
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class Region:
     """The slots of one shard.
 
@@ -39,7 +38,7 @@ class Region:
     label_y: float | None
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class Ring:
     """A circle around a few slots that are easily overlooked."""
 
@@ -48,7 +47,7 @@ class Ring:
     radius: float
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class SlotMap:
     """All parts of the picture.
 

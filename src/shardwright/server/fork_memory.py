@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
-from dataclasses import dataclass
 from enum import StrEnum
 
+from shardwright.model.frozen import frozen
 from shardwright.model.report import Finding, MemberRow, Report, Severity
 from shardwright.model.wording import size
 from shardwright.server.limits import SMALL_DATA
@@ -24,7 +24,7 @@ class Limit(StrEnum):
     """With ``vm.overcommit_memory=2``, the kernel refuses a fork unless all of the server's memory fits a second time."""
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class MemoryRoom:
     """One limit: its `total` bytes, and how many of them are `free` or only hold cached files."""
 

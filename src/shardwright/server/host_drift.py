@@ -3,15 +3,16 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from dataclasses import dataclass, field
+from dataclasses import field
 
 from shardwright.model.drift import Drift, Truth
+from shardwright.model.frozen import frozen
 from shardwright.model.seat import Seat
 from shardwright.model.start_state import StartState
 from shardwright.server.config_lines import ConfigFile
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class HostDrift:
     """Differences on the hosts, and data that a mode needs to judge its servers.
 

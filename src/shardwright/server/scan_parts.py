@@ -7,12 +7,13 @@ check that each cursor `is_in_order`.
 
 from __future__ import annotations
 
-from dataclasses import dataclass, replace
+from dataclasses import replace
 
+from shardwright.model.frozen import frozen
 from shardwright.model.slots import SLOT_COUNT, SlotSet
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class ScanPart:
     """A scan that goes on at `cursor`, and ends before position `end` of 16,384. By default, a whole scan."""
 

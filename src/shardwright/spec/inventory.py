@@ -10,10 +10,11 @@ import ipaddress
 import os
 import re
 from collections.abc import Iterable, Mapping
-from dataclasses import dataclass, field
+from dataclasses import field
 from enum import StrEnum
 from typing import Any
 
+from shardwright.model.frozen import frozen
 from shardwright.model.secret import Secret
 
 LOCAL = "@local"
@@ -76,7 +77,7 @@ def variable_names(tool: Tool) -> tuple[str, ...]:
     return tuple(name for names in VARIABLES[tool].values() for name in names)
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class InventoryHost:
     """A host as its inventory has it: its name there, its groups with their parents, and its variables (data)."""
 
@@ -102,7 +103,7 @@ class InventoryHost:
         return {name: str(v).lower() if isinstance(v, bool) else str(v) for name, v in values if v is not None}
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class Inventory:
     """All hosts of an inventory.
 

@@ -11,13 +11,14 @@ from __future__ import annotations
 
 from collections import defaultdict
 from collections.abc import Collection, Iterable, Iterator, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from ipaddress import ip_address
 
 from shardwright.app.environment import topology_of
 from shardwright.engines import Version
 from shardwright.errors import merged
 from shardwright.members.settings.adopt_settings import AdoptedSettings, adopted_settings
+from shardwright.model.frozen import frozen
 from shardwright.model.loss import Loss
 from shardwright.model.option_words import ENVIRONMENT
 from shardwright.model.report import Finding, Severity
@@ -35,7 +36,7 @@ from shardwright.server.running_settings import ServerFacts
 from shardwright.spec.model import ClusterSpec, Domain, EngineChoice, HostSpec, Product, Security
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class AdoptedSpec:
     """The spec; findings for the user, the most severe first; and what the spec can't express."""
 

@@ -25,13 +25,14 @@ from shardwright.errors import PlanError, ShardwrightError
 from shardwright.members.run_context import RunContext
 from shardwright.model.backup import BackupSet, CopyShard, SnapshotCheck
 from shardwright.model.backup_place import Place, Remote, read_remote
+from shardwright.model.frozen import frozen
 from shardwright.model.plan import Phase, Plan
 from shardwright.model.progress import PhaseProgress
 
 _SNAPSHOTS = "copy the shards"
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class Upload:
     """Move the set from this machine to its place."""
 

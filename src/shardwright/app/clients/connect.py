@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import os
 from collections.abc import Iterable, Mapping
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from typing import Literal, NotRequired, Protocol, TypedDict, runtime_checkable
 from urllib.parse import quote
 
@@ -13,6 +13,7 @@ from shardwright.engines import Role
 from shardwright.errors import PlanError
 from shardwright.model.auth_state import DEFAULT
 from shardwright.model.endpoint import Endpoint, host_port
+from shardwright.model.frozen import frozen
 from shardwright.model.process import beside
 from shardwright.model.seat import Seat
 from shardwright.model.secret import Secret
@@ -70,7 +71,7 @@ class OuterPlaces(Protocol):
     outer: Mapping[str, OuterAddress]
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class ClientEndpoint:
     """Where clients reach one server, on one of its ports."""
 

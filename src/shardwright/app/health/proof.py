@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
 from contextlib import suppress
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from pathlib import Path
 
 from shardwright.app.data_safety.files_aside import report_files_aside
@@ -14,12 +14,13 @@ from shardwright.app.health.silence_causes import with_silence_causes
 from shardwright.app.health.slow_or_full import with_causes, with_full_servers_explained
 from shardwright.app.health.unfinished_runs import with_unfinished_run_first
 from shardwright.app.session import Session
+from shardwright.model.frozen import frozen
 from shardwright.model.report import Finding, Report, Severity
 from shardwright.model.seat import Seat
 from shardwright.modes.mode import RunResult
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class _Proof:
     """A `RunResult` whose report also has the findings of the platform."""
 

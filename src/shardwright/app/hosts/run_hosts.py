@@ -9,6 +9,7 @@ from shardwright.app.hosts.configure_host import apply_changes
 from shardwright.app.job import HostStep
 from shardwright.app.session import Session
 from shardwright.errors import ShardwrightError, merged
+from shardwright.model.frozen import frozen
 from shardwright.model.plan import Phase
 from shardwright.model.progress import PhaseProgress, reporting
 from shardwright.model.wording import count
@@ -21,7 +22,7 @@ Wanted = Callable[[HostInspection], Sequence[Change]]
 """Decides the changes on one host."""
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class HostChange(HostStep):
     """A `Change` as a step of a plan."""
 

@@ -3,16 +3,16 @@
 from __future__ import annotations
 
 from collections.abc import Iterable
-from dataclasses import dataclass
 
 from shardwright.app.imports.loadable_file import LoadableFile
 from shardwright.app.job import ReadingStep
 from shardwright.imports.mark import ImportMark
+from shardwright.model.frozen import frozen
 from shardwright.model.plan import Hazard, Phase, Plan
 from shardwright.model.wording import count
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class SetMark:
     """Put the mark of an unfinished import on the target's primaries."""
 
@@ -23,7 +23,7 @@ class SetMark:
         return f"note on {count(self.primaries, 'primary', 'primaries')} that an import has begun"
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class DeleteExtraKeys:
     """Delete the keys that only the target has. `keys` is their number when the plan was made."""
 
@@ -33,7 +33,7 @@ class DeleteExtraKeys:
         return f"delete {count(self.keys, 'key')} that the source does not have"
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class LoadFunctions:
     """Load the source's function libraries on the target's primaries."""
 
@@ -43,7 +43,7 @@ class LoadFunctions:
         return f"load the functions {', '.join(sorted(self.libraries))}"
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class LoadFile(ReadingStep):
     """Load a file into a throw-away server, in place of the file before."""
 
@@ -53,7 +53,7 @@ class LoadFile(ReadingStep):
         return f"load {self.loadable.file.path} on this machine"
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class CopyKeys:
     """Copy all keys of a file, or of a running source. `keys` is their number when the plan was made."""
 
@@ -64,7 +64,7 @@ class CopyKeys:
         return f"copy {count(self.keys, 'key')} of {self.source}"
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class CompareKeys(ReadingStep):
     """Compare all keys of a file, or of a running source, with the target."""
 
@@ -74,7 +74,7 @@ class CompareKeys(ReadingStep):
         return f"compare {self.source} with the servers"
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class FollowSource:
     """Copy each key that changes, until another command asks for the cut-over."""
 
@@ -84,7 +84,7 @@ class FollowSource:
         return f"follow {self.source} until the cut-over"
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class CatchUp:
     """Note in the mark that the fence may be set, and copy changes until few are left."""
 
@@ -94,7 +94,7 @@ class CatchUp:
         return f"catch up with {self.source}"
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class FenceSource:
     """Make the source refuse writes, and prove that the target is equal to it. If that fails, the fence is lifted."""
 
@@ -104,7 +104,7 @@ class FenceSource:
         return f"fence {self.source}"
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class FinishImport:
     """Remove the mark, and make the target's data durable. If that fails, the mark stays."""
 
@@ -112,7 +112,7 @@ class FinishImport:
         return "remove the note of the import, once the data is safe"
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class NoteImport:
     """Make the target's data durable, and note beside the files of a member that they were imported."""
 

@@ -5,12 +5,13 @@ from __future__ import annotations
 import json
 from collections.abc import Collection, Sequence
 from contextlib import closing
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from typing import Any
 
 from shardwright.app.kubernetes.skipped_pods import TIMEOUT
 from shardwright.app.session import Session
 from shardwright.members.replication.silence_remedies import unreached
+from shardwright.model.frozen import frozen
 from shardwright.model.seat import Seat
 from shardwright.model.wire import Silence
 from shardwright.platforms.kubernetes.control.platform import KubernetesPlatform, Rollout
@@ -25,7 +26,7 @@ ROUTE_LIMIT = 60.0
 """Seconds for a new Service to lead to its pod."""
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class DeletedObjects:
     """`rollout` is the last inspection."""
 

@@ -10,11 +10,11 @@ import platform
 from collections import Counter
 from collections.abc import Sequence
 from contextlib import suppress
-from dataclasses import dataclass
 from functools import cache
 from pathlib import Path
 
 from shardwright.errors import ApplyError, PlanError
+from shardwright.model.frozen import frozen
 from shardwright.platforms.hosts.bundle.archive import read_bundle, read_manifest
 from shardwright.platforms.hosts.bundle.lookup import default_bundle
 from shardwright.platforms.hosts.bundle.manifest import SHELL, VALKEY_REPOSITORY, Manifest
@@ -27,7 +27,7 @@ Bundles = Sequence[Path | None]
 """Archives of `shardwright bundle build`, one for each architecture. None is the default bundle."""
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class BuiltImage:
     """An image: its name, digest and archive."""
 

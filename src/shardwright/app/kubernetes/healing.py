@@ -22,6 +22,7 @@ from shardwright.errors import PlanError
 from shardwright.members.replication.lost_copies import Verdict, judge_loss, judge_retirement
 from shardwright.members.replication.recovery import Recovery
 from shardwright.model.consent import missing_consent
+from shardwright.model.frozen import frozen
 from shardwright.model.hazard_kind import HazardKind
 from shardwright.model.placement import PlaceForecast
 from shardwright.model.plan import Hazard, Phase, Plan
@@ -42,7 +43,7 @@ NOTICE_LIMIT = 40.0
 """Seconds for the servers to mark a lost member as failed. After a failover, Sentinels start counting again."""
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class GiveUpVolume(PlatformStep):
     """Delete the claim and the pod of a member. `keeper` has its data."""
 
@@ -53,7 +54,7 @@ class GiveUpVolume(PlatformStep):
         return f"give up the volume of {self.member.name}: {self.keeper} has its data"
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class ReleasePod(PlatformStep):
     """Delete the pod of a member by force. It keeps its claim."""
 

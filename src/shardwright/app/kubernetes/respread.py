@@ -14,6 +14,7 @@ from functools import cached_property
 from shardwright.app.data_safety import recovery
 from shardwright.app.job import Job, PlatformStep
 from shardwright.app.session import Session
+from shardwright.model.frozen import frozen
 from shardwright.model.plan import Phase, Plan
 from shardwright.model.progress import PhaseProgress, reporting
 from shardwright.platforms.kubernetes.control.client.api import Object, if_allowed
@@ -38,7 +39,7 @@ from shardwright.platforms.kubernetes.pods import PodState
 from shardwright.server.limits import replicas_to_write
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class MoveReplica(PlatformStep):
     """Delete the pod of a replica, so that it starts on an emptier node.
 

@@ -5,10 +5,9 @@ Such a pod may only be slow, or its cause may be gone. So the deploy waits for i
 
 from __future__ import annotations
 
-from dataclasses import dataclass
-
 from shardwright.app.session import Session
 from shardwright.errors import ApplyError
+from shardwright.model.frozen import frozen
 from shardwright.platforms.kubernetes.control.failures.lost_nodes import lost_nodes
 from shardwright.platforms.kubernetes.control.failures.pod_repairs import may_repair
 from shardwright.platforms.kubernetes.control.nodes.label_nodes import node_labels
@@ -25,7 +24,7 @@ _OF_NODES = ("ErrImageNeverPull", "FailedScheduling", "FailedMount", "CrashLoopB
 """What a node causes that lacks the bundled image, its label, or a directory."""
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class StuckPods:
     """`rollout` is the last inspection."""
 

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterator, Mapping
 from contextlib import contextmanager
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from typing import Any
 
 from shardwright.app.down_members import offering_to_skip, skip_down_members
@@ -19,6 +19,7 @@ from shardwright.errors import PlanError, ShardwrightError
 from shardwright.members.run_context import RunContext
 from shardwright.members.settings.control.undo_leftovers import undo_steps
 from shardwright.model.consent import missing_consent
+from shardwright.model.frozen import frozen
 from shardwright.model.option_words import ENVIRONMENT
 from shardwright.model.plan import Configure, Failover, Plan, Restart, Step
 from shardwright.model.price import Price
@@ -95,7 +96,7 @@ def _chosen(session: Session, running: Collection[Seat]) -> tuple[Seat, ...]:
     return choose([seat for seat in seats if seat.host not in session.platform.left_out], session.request.servers)
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class _Planned:
     """A `PlanPreview`."""
 
@@ -132,7 +133,7 @@ def _with_reason(start: StartState) -> StartState:
     return replace(start, reason=REASON, lines=lines, oversized=frozenset())  # only a deploy sets those
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class _Asked:
     """A `ports.Supervisor` that gives a reason to restart the `chosen` seats, and hides the reasons of all others."""
 

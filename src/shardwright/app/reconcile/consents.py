@@ -8,10 +8,11 @@ from __future__ import annotations
 
 import hashlib
 from collections.abc import Iterable
-from dataclasses import dataclass, replace
+from dataclasses import replace
 
 from shardwright.app.options.run_options import read_consents
 from shardwright.errors import Problem, SpecError
+from shardwright.model.frozen import frozen
 from shardwright.model.hazard_kind import HazardKind
 from shardwright.model.option_words import STANDING
 from shardwright.spec.model import ClusterSpec, Mode
@@ -19,7 +20,7 @@ from shardwright.spec.model import ClusterSpec, Mode
 RESTART = HazardKind.RESTARTS_WITHOUT_REPLICA
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class Consents:
     """The hazards that one deploy may take. `bound` are those that end with it; `expired` are given, but have ended.
 

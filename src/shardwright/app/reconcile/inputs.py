@@ -5,7 +5,7 @@ from __future__ import annotations
 import hashlib
 import os
 from collections.abc import Mapping
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
@@ -13,6 +13,7 @@ from shardwright.app.environment import Environment, read
 from shardwright.app.reconcile.password_changes import KEEP, PasswordChanges
 from shardwright.errors import PlanError, Problem, SpecError
 from shardwright.model.auth_state import DEFAULT
+from shardwright.model.frozen import frozen
 from shardwright.platforms.kubernetes.control.client.api import Api
 from shardwright.platforms.kubernetes.control.records.secrets import secret_fields
 from shardwright.spec.local_files.file_access import may_exist
@@ -21,7 +22,7 @@ from shardwright.spec.text.spec_text import spec_text
 from shardwright.spec.text.yaml_lines import read_yaml
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class Identity:
     """Which cluster a spec is about, and how its Kubernetes is reached. Empty fields have their defaults."""
 

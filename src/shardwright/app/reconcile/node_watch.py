@@ -4,10 +4,10 @@ from __future__ import annotations
 
 import math
 from contextlib import suppress
-from dataclasses import dataclass
 
 from shardwright.app.reconcile.observer import Observer
 from shardwright.errors import ShardwrightError
+from shardwright.model.frozen import frozen
 from shardwright.platforms.kubernetes.control.client.api import Api
 from shardwright.platforms.kubernetes.control.failures.displaced import displaced, mark_displaced
 from shardwright.platforms.kubernetes.control.failures.lost_nodes import lost_members
@@ -25,7 +25,7 @@ ROOM_EVERY = 15.0
 """Seconds between two looks while the pods are less spread than they were. Otherwise only deploys read the nodes."""
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class _Loss:
     node: str
     fenced: bool

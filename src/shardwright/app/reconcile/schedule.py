@@ -11,6 +11,8 @@ from collections.abc import Hashable
 from dataclasses import dataclass, replace
 from enum import StrEnum
 
+from shardwright.model.frozen import frozen
+
 QUIET_WITH_STRANGER = 1.5
 """Seconds of quiet if a pod has to join. Until it has, the disruption budget holds up every drain."""
 QUIET_WHEN_READY = 8.0
@@ -29,7 +31,7 @@ UNASSIGNED = "unassigned"
 """The role of an empty server beside a Sentinel, which waits to be told its primary."""
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class Member:
     """A pod of the cluster. `role` is what its server answers; empty if it does not answer."""
 
@@ -46,7 +48,7 @@ class Member:
         return self.running and (self.role == UNASSIGNED or (self.role == PRIMARY and not self.ready))
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class Members:
     """All pods of the cluster, and since when they have been like this, by the monotonic clock."""
 

@@ -19,6 +19,7 @@ from shardwright.app.run import run_stages
 from shardwright.app.session import Session
 from shardwright.errors import PlanError, ShardwrightError
 from shardwright.members.run_context import RunContext
+from shardwright.model.frozen import frozen
 from shardwright.model.progress import Progress
 from shardwright.model.refusals import leave_servers_in_reach
 from shardwright.model.report import Finding, Report
@@ -39,7 +40,7 @@ class Postponed(Exception):
     """The deploy has changed nothing, and gives way to pods that are still changing."""
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class Deployed:
     """The report of a deploy, its changes in words, the names of its PersistentVolumes, and the pods as it proved them."""
 

@@ -7,10 +7,11 @@ from __future__ import annotations
 
 import time
 from collections.abc import Callable, Iterator, Mapping, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from typing import cast
 
 from shardwright.backups.control.ask_servers import ask
+from shardwright.model.frozen import frozen
 from shardwright.model.seat import Seat
 from shardwright.model.wire import Command, Reply
 from shardwright.ports import Transport
@@ -34,7 +35,7 @@ _READS: Mapping[str, Command] = {
 Send = Callable[[Sequence[Command]], Sequence[Reply]]
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class Sample:
     """One key. Times are Unix milliseconds; -1: never, -2: it is gone.
 

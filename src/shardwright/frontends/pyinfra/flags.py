@@ -9,7 +9,8 @@ from __future__ import annotations
 import re
 from collections import defaultdict
 from collections.abc import Sequence
-from dataclasses import dataclass
+
+from shardwright.model.frozen import frozen
 
 SWITCHES = frozenset(
     (
@@ -28,7 +29,7 @@ WITH_VALUE = frozenset(
 )
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class Flags:
     """The words that matter to shardwright. `operations` are the deploy scripts, or a command with its arguments."""
 

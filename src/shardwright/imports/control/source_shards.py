@@ -8,10 +8,11 @@ from __future__ import annotations
 
 import re
 from collections.abc import Callable, Iterable, Mapping, Sequence
-from dataclasses import dataclass, field
+from dataclasses import field
 
 from shardwright.errors import ObservationError, PlanError
 from shardwright.imports.control.source_access import UNREACHABLE, SourceAccess, replies_of
+from shardwright.model.frozen import frozen
 from shardwright.model.seat import Seat
 from shardwright.model.slots import ALL_SLOTS, SlotSet
 from shardwright.model.wire import Reply
@@ -27,7 +28,7 @@ _REPLICA = re.compile(r"ip=([^,]+),port=([1-9]\d{0,4}),")
 _SENTINEL_LOGIN = "give the password of the Sentinels:  --sentinel-password-file FILE"
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class SourceShard:
     """A primary of the source. Two are equal if they are the same process, with the same slots.
 
@@ -46,7 +47,7 @@ class SourceShard:
     info: Mapping[str, str] = field(compare=False)
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class Listed:
     """A shard as the servers of the URL describe it, before its primary is asked."""
 

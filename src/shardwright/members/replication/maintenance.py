@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Collection, Iterator, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import replace
 
 from shardwright.engines.snapshot_formats import readers_of_engine, reads_from
 from shardwright.engines.version import Version
@@ -17,6 +17,7 @@ from shardwright.members.replication.downtime import hazards_without_successor
 from shardwright.members.replication.hand_over import Candidate, successor
 from shardwright.members.replication.observed_server import ObservedServer
 from shardwright.members.replication.stranded_replicas import stranded_error, stranded_replicas
+from shardwright.model.frozen import frozen
 from shardwright.model.hazard_kind import HazardKind
 from shardwright.model.plan import Failover, Hazard
 from shardwright.model.seat import Seat
@@ -24,7 +25,7 @@ from shardwright.model.wording import count
 from shardwright.server.limits import replicas_to_write
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class Member:
     """One server of a shard. `offset` is its replication offset, `memory` the bytes that it uses."""
 
@@ -39,7 +40,7 @@ class Member:
         return Version.parse(self.view.version)
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class Group:
     """The servers that have the same data: a shard of a cluster, or all servers of the other modes."""
 

@@ -3,18 +3,19 @@
 from __future__ import annotations
 
 from collections.abc import Collection, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import replace
 
 from shardwright.errors import ShardwrightError
 from shardwright.members.replication.recovery import Recovery
 from shardwright.members.replication.survey import ShardSurvey
+from shardwright.model.frozen import frozen
 from shardwright.model.hazard_kind import HazardKind
 from shardwright.model.plan import Hazard, SetAside
 from shardwright.model.seat import Seat
 from shardwright.model.slots import SlotSet
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class Survey:
     """Every copy of each shard, and the kind of deployment that they belong to.
 
@@ -33,7 +34,7 @@ class Survey:
     is_final: bool = False
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class Consents:
     """What the user has decided.
 
@@ -57,7 +58,7 @@ class Consents:
         return self.may_discard or not recovery.hazards
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class MoveAside:
     """Stop servers, and move their files aside. Those in `with_identity` also lose their place in the cluster."""
 
@@ -65,14 +66,14 @@ class MoveAside:
     with_identity: frozenset[Seat] = frozenset()
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class TellGuards:
     """Let these stopped primaries start with their own files, without waiting for other members."""
 
     seats: tuple[Seat, ...]
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class StartLeaders:
     """Prepare the `disks`, start the servers with the newest copies, and wait until these are loaded.
 
@@ -83,14 +84,14 @@ class StartLeaders:
     seats: tuple[Seat, ...]
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class StartFollowers:
     """Start the other members of those shards: a primary may accept writes only while it has a replica."""
 
     seats: tuple[Seat, ...]
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class Promotion:
     """Make the successor in each of these shards its primary."""
 
@@ -118,12 +119,12 @@ class Promotion:
         return replace(self, shards=tuple(recovery for recovery in self.shards if recovery.shard.name in names))
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class KeepPrimary:
     """Raise the epochs of the Sentinels that answer, so that their primary wins when the silent ones return."""
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class AwaitService:
     """Find out whether clients are served. For `is_chosen`, see `Mode.await_service`."""
 
@@ -133,7 +134,7 @@ class AwaitService:
 RecoveryPhase = MoveAside | TellGuards | StartLeaders | Promotion | StartFollowers | KeepPrimary | AwaitService
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class Refusal:
     """Why the run ends. The caller adds the backups to the hint, because it has to look them up.
 
@@ -150,7 +151,7 @@ class Refusal:
     last_resort: str = ""
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class RecoveryPlan:
     """What it takes to let the newest copy of each shard lead.
 

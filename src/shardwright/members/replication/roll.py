@@ -12,9 +12,9 @@ rest of the old one.
 from __future__ import annotations
 
 from collections.abc import Callable, Collection, Iterator, Sequence
-from dataclasses import dataclass
 
 from shardwright.members.replication.observed_server import ObservedServer
+from shardwright.model.frozen import frozen
 from shardwright.model.plan import Failover
 from shardwright.model.seat import Seat
 
@@ -24,7 +24,7 @@ BYTES_A_SECOND = 10 * 2**20
 """The slowest speed at which a server loads its data, or a primary sends it."""
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class RollingShard:
     """The servers with the same data. `successor` takes over if the `primary` must restart; None if no replica can."""
 

@@ -6,10 +6,11 @@ A mode finds out which members form a shard. `recovery` then decides for both mo
 from __future__ import annotations
 
 from collections.abc import Callable, Collection, Mapping
-from dataclasses import dataclass, field, replace
+from dataclasses import field, replace
 from math import inf
 
 from shardwright.model.disk import Disk, Position, Start
+from shardwright.model.frozen import frozen
 from shardwright.model.seat import Seat
 from shardwright.model.slots import SlotSet
 from shardwright.model.wire import Silence
@@ -22,7 +23,7 @@ NO_SERVER = frozenset({"refused", "closed"})
 _NOT_REACHED = frozenset({"timed-out", "unreachable", "unresolved"})
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class ServerAnswer:
     """What a running server says about its copy.
 
@@ -53,7 +54,7 @@ class ServerAnswer:
     inbound_peers: frozenset[str] | None = None
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class Member:
     """One member of a shard, with its copy of the data.
 
@@ -108,7 +109,7 @@ class Member:
     late: bool = False
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class Absence:
     """What the running servers or Sentinels remember of a server that does not answer us.
 
@@ -123,7 +124,7 @@ class Absence:
     followed: str = ""
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class ShardSurvey:
     """All members of one shard.
 

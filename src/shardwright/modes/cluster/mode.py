@@ -7,9 +7,10 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from contextlib import ExitStack
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from typing import TYPE_CHECKING
 
+from shardwright.model.frozen import frozen
 from shardwright.model.plan import Hazard, Phase
 from shardwright.model.process import SERVER, Process
 from shardwright.model.report import Finding, Report
@@ -36,7 +37,7 @@ if TYPE_CHECKING:
     from shardwright.modes.mode import DrillOrder, Maintenance
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class ClusterMode:
     """A Redis Cluster with its topology. If `canary` is set in the spec, verification writes a key in every shard."""
 

@@ -3,10 +3,11 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from dataclasses import dataclass, field
+from dataclasses import field
 from enum import StrEnum
 
 from shardwright.model.endpoint import NodeId, host_port
+from shardwright.model.frozen import frozen
 from shardwright.model.seat import Seat
 from shardwright.model.server_modules import ModuleState
 from shardwright.model.slots import SlotSet
@@ -29,7 +30,7 @@ class Health(StrEnum):
     FAILED = "failed"
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class PeerView:
     """What a node reports about one peer: one line of its CLUSTER NODES.
 
@@ -68,7 +69,7 @@ class PeerView:
     outer_port: int = 0
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class NodeView:
     """Everything that one node reported about itself and its peers.
 
@@ -143,7 +144,7 @@ class NodeView:
         return host_port(self.address, self.port)
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class Observation:
     """The views and silences of all nodes that were asked, in the order of the seats."""
 

@@ -14,6 +14,7 @@ from math import ceil
 from shardwright.members.replication.rates import COPIED_BYTES, FAILOVER, FOLLOWS, START
 from shardwright.members.replication.resync import backlog_advice
 from shardwright.members.replication.stranded_replicas import format_advice
+from shardwright.model.frozen import frozen
 from shardwright.model.plan import Failover, Forget, Phase, Plan, Promote, Replicate, Reset, Restart, Step, Until
 from shardwright.model.price import PhasePrice, Price, known_sum
 from shardwright.model.seat import Seat
@@ -38,7 +39,7 @@ TRIMMED_ENTRIES = "in streams that move, consumer groups lose the pending entrie
 """An atomic migration rebuilds pending entries with XCLAIM, which skips these. MIGRATE keeps them."""
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class Weight:
     """The data of one primary.
 
@@ -114,7 +115,7 @@ def _phase(
     )
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class _Move:
     step: Step
     slots: SlotSet

@@ -3,17 +3,18 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from dataclasses import dataclass, field
+from dataclasses import field
 
 from shardwright.members.replication.stranded_replicas import stranded_replicas
 from shardwright.model.endpoint import NodeId
+from shardwright.model.frozen import frozen
 from shardwright.model.seat import Seat
 from shardwright.model.slots import ALL_SLOTS, SlotSet
 from shardwright.model.wire import Silence
 from shardwright.modes.cluster.observation import Health, NodeView, Role
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class NodeState:
     """One observed node.
 
@@ -61,7 +62,7 @@ class NodeState:
         return self.role is Role.PRIMARY and bool(self.knows) and not has_data
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class StrangerState:
     """A node that others list, but that gave no view.
 
@@ -99,7 +100,7 @@ class StrangerState:
         return self.health is Health.FAILED or not self.address
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class OpenSlot:
     """A slot that primaries mark as moving.
 
@@ -116,7 +117,7 @@ class OpenSlot:
     marked: tuple[Seat, ...] = ()
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class Dispute:
     """Slots that several nodes claim to own."""
 
@@ -124,7 +125,7 @@ class Dispute:
     claimants: tuple[Seat, ...]
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class ClusterState:
     """The current state of a cluster.
 

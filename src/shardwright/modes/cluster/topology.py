@@ -7,15 +7,16 @@ primary, which is used for new clusters.
 from __future__ import annotations
 
 from collections.abc import Collection, Iterator
-from dataclasses import dataclass, replace
+from dataclasses import replace
 
+from shardwright.model.frozen import frozen
 from shardwright.model.resize import NO_RESIZE, Resize
 from shardwright.model.seat import Seat
 from shardwright.model.server_modules import Module
 from shardwright.model.servers import HostSettings
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class Shard:
     """The members that share the same slots.
 
@@ -32,7 +33,7 @@ class Shard:
         return self.members[0]
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class Topology:
     """The wanted cluster.
 

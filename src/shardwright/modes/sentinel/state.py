@@ -6,11 +6,12 @@ Servers know each other only by address, so an address, ``(IP, port)``, is the o
 from __future__ import annotations
 
 from collections.abc import Collection, Mapping
-from dataclasses import dataclass, field
+from dataclasses import field
 
 from shardwright.members.replication.held_servers import is_held, is_unsynced
 from shardwright.members.replication.stranded_replicas import stranded_replicas
 from shardwright.model.endpoint import host_port
+from shardwright.model.frozen import frozen
 from shardwright.model.seat import Seat
 from shardwright.model.server_modules import ModuleState
 from shardwright.model.wire import Silence
@@ -24,7 +25,7 @@ RELEASED = ".leaving"
 _NO_HISTORY = frozenset({"", "0" * 40})
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class ServerView:
     """What one server reports about itself.
 
@@ -114,7 +115,7 @@ class ServerView:
         return self.at[1]
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class Known:
     """What one Sentinel knows about a replica or another Sentinel.
 
@@ -133,7 +134,7 @@ class Known:
     follows: Address | None = field(default=None, compare=False)
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class Watch:
     """What one Sentinel knows about the primary.
 
@@ -156,7 +157,7 @@ class Watch:
     no_quorum: str
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class SentinelView:
     """What one Sentinel reports.
 
@@ -178,7 +179,7 @@ class SentinelView:
     at: Address = ("", 0)
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class State:
     """All servers and Sentinels at one moment.
 

@@ -8,11 +8,11 @@ The pods delete their old files last: as long as any are left, the next run repe
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass
 from enum import StrEnum
 from hashlib import sha256
 
 from shardwright.model.certificates import PODS, Certificates
+from shardwright.model.frozen import frozen
 from shardwright.model.process import SERVER
 from shardwright.model.wording import listed
 from shardwright.server.certificates import trusts
@@ -31,7 +31,7 @@ class Handshake(StrEnum):
     SILENT = "silent"
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class FileSet:
     """One version of ``ca.crt``, ``tls.crt`` and ``tls.key``. `name` is their checksum, and `ca` the first as PEM."""
 
@@ -40,7 +40,7 @@ class FileSet:
     ca: str
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class ContainerFiles:
     """The sets of one container: the `earlier` ones that it has kept, and the one that is `mounted` now."""
 
@@ -63,7 +63,7 @@ class ContainerFiles:
         return f"the {self.container} of {self.pod}"
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class CaChange:
     """The plan of one change.
 

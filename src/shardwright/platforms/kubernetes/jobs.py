@@ -3,9 +3,10 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
-from dataclasses import dataclass, field
+from dataclasses import field
 from datetime import datetime
 
+from shardwright.model.frozen import frozen
 from shardwright.platforms.kubernetes.pods import Object
 
 JOB = "shardwright/job"
@@ -14,7 +15,7 @@ OUT_OF_MEMORY = "OOMKilled"
 _STARTING = ("ContainerCreating", "PodInitializing")
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class Exit:
     """How a container has ended. `words` is its termination message; `at` is in seconds since 1970."""
 
@@ -24,7 +25,7 @@ class Exit:
     at: float
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class JobState:
     """One Job.
 

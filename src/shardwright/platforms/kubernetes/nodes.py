@@ -9,10 +9,11 @@ from __future__ import annotations
 import base64
 import gzip
 from collections.abc import Callable, Iterable, Iterator, Mapping
-from dataclasses import dataclass, field
+from dataclasses import field
 from importlib.resources import files
 from shlex import quote
 
+from shardwright.model.frozen import frozen
 from shardwright.model.report import Finding, Severity
 from shardwright.spec.model import ClusterSpec
 
@@ -20,7 +21,7 @@ SKEW = 5.0
 """Largest allowed clock difference in seconds. Soon after that, certificates and tokens are rejected."""
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class NodeImage:
     """The image that nodes must have. It is only built if a node lacks it, or if the nodes differ.
 
@@ -39,7 +40,7 @@ class NodeImage:
     digest: Callable[[], str] = field(repr=False)
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class NodeState:
     """The result of checking a node.
 
@@ -66,7 +67,7 @@ class NodeState:
     silent: str
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class Lack:
     """Something that a node lacks: the function in `node.sh` that adds it, and a short description."""
 

@@ -6,9 +6,10 @@ All pods share `server.conf`. So a pod that is to start with newer settings than
 
 from __future__ import annotations
 
-from dataclasses import dataclass, replace
+from dataclasses import replace
 
 from shardwright.engines import VersionRange, engine_of
+from shardwright.model.frozen import frozen
 from shardwright.platforms.kubernetes.image_change import version_of_image
 from shardwright.server.pending_settings import FileChange
 from shardwright.spec.model import ClusterSpec
@@ -16,7 +17,7 @@ from shardwright.spec.model import ClusterSpec
 SHARED = "server.conf"
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class PendingFiles:
     """How far a deploy has come with the settings.
 

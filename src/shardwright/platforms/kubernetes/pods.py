@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterable, Iterator, Mapping
-from dataclasses import dataclass
 from typing import Any
 
+from shardwright.model.frozen import frozen
 from shardwright.model.option_words import ENVIRONMENT
 from shardwright.model.process import SERVER
 from shardwright.spec.values.quantity import bytes_of_quantity
@@ -68,7 +68,7 @@ _ENGINE_IMAGE = re.compile(r"(^|/)(redis|valkey)(-cluster|-stack-server|-bundle)
 _MOUNT = re.compile(r"Mounting arguments:.* (?P<source>\S+) \S+\nOutput: (?P<output>.+)", re.DOTALL)
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class StoppedContainer:
     """A container beside the server that does not run. `reason` and `words` are as in `PodState`."""
 
@@ -80,7 +80,7 @@ class StoppedContainer:
         return ": ".join(filter(None, (f"its {self.name} does not run", self.reason, " ".join(self.words.split()))))
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class PodState:
     """The state of one pod.
 

@@ -6,7 +6,7 @@ Knows nothing of YAML or line numbers: the loader (`spec.load`) does. Version ra
 
 from __future__ import annotations
 
-from dataclasses import dataclass, field, replace
+from dataclasses import field, replace
 from enum import StrEnum
 from pathlib import PurePosixPath
 from typing import Any
@@ -14,6 +14,7 @@ from typing import Any
 from shardwright.engines.acl_roles import Role
 from shardwright.engines.reserved_directives import PER_SERVER
 from shardwright.model.auth_state import DEFAULT, MEMBER_PREFIX, NO_PASSWORD, STAND_IN
+from shardwright.model.frozen import frozen
 from shardwright.model.login import Login
 from shardwright.model.secret import Secret
 from shardwright.model.server_modules import Module
@@ -88,7 +89,7 @@ class Domain(StrEnum):
     ZONE = "zone"
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class EngineChoice:
     """Product, version range as written (``"any"``, ``"7.0"``, ``">=8,<9"``), and the path of a bundle, if given."""
 
@@ -107,7 +108,7 @@ class EngineChoice:
         return self.product is Product.BUNDLED or self.bundle is not None
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class Ssh:
     """How to log in to a host. Where a field is None, the user's ssh configuration decides.
 
@@ -125,7 +126,7 @@ class Ssh:
     config: str | None = None
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class HostSpec:
     """One machine that runs `len(ports)` servers.
 
@@ -179,7 +180,7 @@ HOURLY_SAVE = ((3600, 1),)
 """The default beside an append-only file. A start loads no snapshot then, but each one writes all data."""
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class Persistence:
     """What survives a restart.
 
@@ -191,7 +192,7 @@ class Persistence:
     save: tuple[tuple[int, int], ...] = HOURLY_SAVE
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class UserSpec:
     """One user of the servers. They accept `previous` as well as `password`, and reject `retired`.
 
@@ -238,7 +239,7 @@ class UserSpec:
         return tuple(Login(secret, self.name) for secret in given if secret is not None)
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class Security:
     """Who may log in to the servers, and which users shardwright and the replicas log in as.
 
@@ -355,7 +356,7 @@ class Security:
         return next((user for user in self.others if user.role is role and user.valid), usual)
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class Paths:
     """Absolute directories on the hosts. The loader sets defaults that suit the service manager."""
 
@@ -373,7 +374,7 @@ class Access(StrEnum):
     DIRECT = "direct"
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class StorageClass:
     """A StorageClass that shardwright creates for a cluster; the fields are those of Kubernetes."""
 
@@ -392,7 +393,7 @@ class StorageClass:
         return self.on_nfs and dict(self.parameters).get("mountPermissions") == "0777"
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class NfsExport:
     """A directory on an NFS server. It has one subdirectory for each pod, named after the pod.
 
@@ -406,7 +407,7 @@ class NfsExport:
     host: HostSpec | None = None
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class KubernetesSpec:
     """Where the pods of a cluster run, and their settings.
 
@@ -485,7 +486,7 @@ class KubernetesSpec:
         return pod_security(self.security, owns_volumes=not (self.made_class and self.made_class.open_to_all))
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class SentinelSpec:
     """The Sentinels of a deployment.
 
@@ -506,7 +507,7 @@ class SentinelSpec:
     parallel_syncs: int = 1
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class ClusterSpec:
     """All that the operator wants of one environment.
 

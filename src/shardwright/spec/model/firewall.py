@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+from shardwright.model.frozen import frozen
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class FirewallSpec:
     """IP addresses and networks, in their normal form.
 

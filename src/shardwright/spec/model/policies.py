@@ -6,8 +6,10 @@ Parts that Kubernetes defines are JSON text, so that a spec stays hashable.
 from __future__ import annotations
 
 import json
-from dataclasses import dataclass, field
+from dataclasses import field
 from typing import Any
+
+from shardwright.model.frozen import frozen
 
 USER = 999
 """The user and group of the servers in the official images."""
@@ -16,7 +18,7 @@ EVERYONE = "null"
 NOBODY = "[]"
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class NetworkRules:
     """Who may connect to the pods, and where they may connect to. An empty text means that `cluster.yml` does not say.
 
@@ -31,7 +33,7 @@ class NetworkRules:
     egress: str = ""
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class Patch:
     """A strategic merge patch.
 

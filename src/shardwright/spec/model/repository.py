@@ -2,12 +2,11 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
-
+from shardwright.model.frozen import frozen
 from shardwright.model.signing_keys import SigningKeys
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class Channel:
     """A repository for one package manager. The addresses and `suite` may have placeholders for the host's system.
 
@@ -21,7 +20,7 @@ class Channel:
     component: str = ""
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class Repository:
     """Where the engine's packages come from. `name` is the short name of a maker, or empty."""
 

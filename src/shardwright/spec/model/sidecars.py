@@ -2,8 +2,9 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
 from enum import StrEnum
+
+from shardwright.model.frozen import frozen
 
 EXPORTER = "/usr/bin/prometheus-redis-exporter"
 HAPROXY = "/usr/sbin/haproxy"
@@ -24,7 +25,7 @@ class Listen(StrEnum):
     HOST = "host"
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class Sidecar:
     """A program that runs beside each server.
 

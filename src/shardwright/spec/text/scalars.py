@@ -11,7 +11,8 @@ from __future__ import annotations
 
 import difflib
 import re
-from dataclasses import dataclass
+
+from shardwright.model.frozen import frozen
 
 _SECRET = re.compile(r"pass|secret|token|requirepass|auth", re.IGNORECASE)
 _SECRET_FIELDS = ("password", "previous", "retired", "env", "file", "secret", "command", "open")
@@ -34,7 +35,7 @@ _LONGEST_NUMBER = 100
 """Longer scalars are text. Some of the patterns above need quadratic time."""
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class Read:
     """The value of a scalar. If `wanted` is not empty, the scalar is rejected and `value` is its text."""
 

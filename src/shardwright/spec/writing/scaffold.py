@@ -10,11 +10,12 @@ import json
 import os
 import re
 from collections.abc import Sequence
-from dataclasses import dataclass, field
+from dataclasses import field
 from pathlib import Path
 
 from shardwright.engines.known_modules import KNOWN
 from shardwright.errors import Problem, SpecError
+from shardwright.model.frozen import frozen
 from shardwright.spec.checks.addresses import LookUp
 from shardwright.spec.failure_domains import room
 from shardwright.spec.load import loads
@@ -47,7 +48,7 @@ globals().update(load_inventory(__file__))
 '''
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class FoundHost:
     """A host: name, address, zone if known, target of ssh if not the default, and other fields as in the spec."""
 

@@ -3,16 +3,17 @@
 from __future__ import annotations
 
 import json
-from dataclasses import dataclass, field
+from dataclasses import field
 from pathlib import Path
 
 from shardwright.errors import PlanError
+from shardwright.model.frozen import frozen
 from shardwright.platforms.kubernetes.control.client.api import Object
 
 FORMAT = 1
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class ChartJobs:
     """What the values say about backups and the restore.
 

@@ -36,6 +36,7 @@ from shardwright.members.replication.control.key_digests import (
     summaries,
     weighing,
 )
+from shardwright.model.frozen import frozen
 from shardwright.model.seat import Seat
 from shardwright.model.wire import Command, Reply, ReplyError, Silence
 from shardwright.ports import Clock, Transport
@@ -61,7 +62,7 @@ class ComparisonError(Exception):
     """The comparison can't go on. The text says why."""
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class Difference:
     """A key that differs, and how, in words."""
 

@@ -6,7 +6,7 @@ This module knows neither hosts nor pods. The caller passes in its own findings 
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import replace
 
 from shardwright.errors import ShardwrightError
 from shardwright.members.replication.control.await_saved import await_saved_for_proof
@@ -27,6 +27,7 @@ from shardwright.members.security.password_findings import standing_findings
 from shardwright.members.settings.control.module_data import refuse_module_removal
 from shardwright.members.settings.control.monitor_clients import monitor_findings
 from shardwright.members.settings.restart_needs import outdated_findings
+from shardwright.model.frozen import frozen
 from shardwright.model.plan import Configure, Failover, Forget, Phase, Plan, Restart, Until, steps_of, worded
 from shardwright.model.price import Price
 from shardwright.model.progress import reporting
@@ -69,7 +70,7 @@ BAN = 70.0
 """Seconds after which a forgotten node could come back: the servers refuse it for 60 s, plus a margin."""
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class RunResult:
     """The result of a run.
 
@@ -106,7 +107,7 @@ class RunResult:
         return {seat: str(node.id) for seat, node in self.outcome.state.nodes.items()}
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class PlanPreview:
     """A plan that is only shown, with its cost and the basis that it was made from."""
 

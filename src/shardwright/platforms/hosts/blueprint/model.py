@@ -6,9 +6,10 @@ single process is an `Instance`.
 
 from __future__ import annotations
 
-from dataclasses import dataclass, field
+from dataclasses import field
 
 from shardwright.model.endpoint import Endpoint
+from shardwright.model.frozen import frozen
 from shardwright.model.process import SERVER, Needs, Reloads, beside
 from shardwright.model.seat import Seat
 from shardwright.model.server_modules import Module
@@ -18,7 +19,7 @@ from shardwright.spec.model.listeners import Listener
 from shardwright.spec.model.repository import Repository
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class PackageSource:
     """The engine comes from the host's package repositories.
 
@@ -30,7 +31,7 @@ class PackageSource:
     repository: Repository | None = None
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class BundleSource:
     """The engine comes from an archive on the control machine.
 
@@ -46,12 +47,12 @@ class BundleSource:
     version: str = ""
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class ProgramSource:
     """The user puts the engine on the hosts. A deploy never installs, changes or removes it."""
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class EngineInstall:
     """The engine to install, and its source.
 
@@ -68,14 +69,14 @@ class EngineInstall:
     notify: bool = True
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class User:
     """A system user and a group of the same name, without a login shell or home directory."""
 
     name: str
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class Directory:
     """A directory. `mode` is octal digits such as ``0750``. If `owner` and `group` are empty, they stay as they are."""
 
@@ -85,7 +86,7 @@ class Directory:
     mode: str
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class File:
     """A file with its complete text. The content of a `secret` file never appears in a diff or log.
 
@@ -100,7 +101,7 @@ class File:
     secret: bool = False
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class NamedPath:
     """A file that the server on `port` writes outside our directories. `setting` is ``logfile`` or ``unixsocket``."""
 
@@ -114,7 +115,7 @@ class NamedPath:
         return self.path.rpartition("/")[0]
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class Mount:
     """A file system to mount: the first four fields of its line in fstab.
 
@@ -128,7 +129,7 @@ class Mount:
     needed: bool = True
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class KernelSetting:
     """A kernel setting: a path under /proc or /sys, and the text that it must read back.
 
@@ -141,7 +142,7 @@ class KernelSetting:
     at_least: bool = False
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class Instance:
     """One process on the host: its paths, ports and service. `process` is its name on its seat, such as ``server``.
 
@@ -193,7 +194,7 @@ class Instance:
         return self.clients or (self.endpoint.port,)
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class Blueprint:
     """Everything that one host needs, in the order in which a deploy sets it up.
 

@@ -2,8 +2,7 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
-
+from shardwright.model.frozen import frozen
 from shardwright.model.process import Home, Needs, Process
 from shardwright.platforms.hosts.blueprint.model import (
     EngineInstall,
@@ -13,7 +12,7 @@ from shardwright.platforms.hosts.blueprint.paths import HostPaths
 from shardwright.spec.model import ClusterSpec, HostSpec, ServiceManager
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class Running:
     """A process with its paths and ports on the host."""
 
@@ -27,7 +26,7 @@ class Running:
         return self.instance.endpoint.port
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class HostValues:
     """The values from which all files of one host are rendered.
 

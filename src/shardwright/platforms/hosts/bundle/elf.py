@@ -6,14 +6,15 @@ It reads only 64-bit little-endian files, which Linux uses on x86_64 and aarch64
 from __future__ import annotations
 
 import struct
-from dataclasses import dataclass
+
+from shardwright.model.frozen import frozen
 
 _MACHINES = {62: "x86_64", 183: "aarch64"}
 _PT_LOAD, _PT_DYNAMIC, _PT_INTERP = 1, 2, 3
 _DT_NEEDED, _DT_STRTAB, _DT_SONAME = 1, 5, 14
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class Elf:
     """One ELF file. `interpreter` is (offset, size, path) of the loader's path in the file; None for a library."""
 
@@ -23,7 +24,7 @@ class Elf:
     soname: str | None
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class _Segment:
     kind: int
     offset: int

@@ -5,13 +5,14 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass, field
+from dataclasses import field
 
+from shardwright.model.frozen import frozen
 from shardwright.platforms.hosts.blueprint.model import Directory, File, Instance, KernelSetting, Mount, NamedPath
 from shardwright.platforms.hosts.changes.nodes_conf import CopyNodeLists, RestoreIdentity
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class InstallPackages:
     """Install packages from the host's own repositories, preferably from `suite`.
 
@@ -25,50 +26,50 @@ class InstallPackages:
     planned: tuple[str, str] = field(default=("", ""), kw_only=True)
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class InstallFromRepository(InstallPackages):
     """Install the engine from `engine.repository`. `words` are the first arguments of the shell function `fetch_engine`."""
 
     words: tuple[str, ...] = ()
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class InstallBundle:
     """Install the engine from the archive on the control machine."""
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class MaskUnit:
     """Mask a service of the distribution, which must never run next to ours."""
 
     unit: str
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class RemovePolicy:
     """Remove the temporary policy-rc.d of a deploy that was killed while it installed packages."""
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class CreateUser:
     """Create a system user and a group of the same name."""
 
     name: str
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class TryModules:
     """Load the modules into an empty server that ends at once."""
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class StartInstances:
     """Start servers. With systemd and OpenRC, also start them at every boot."""
 
     instances: tuple[Instance, ...]
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class RestartInstances:
     """Restart running servers. Only the plan of the cluster asks for this. With `reload`, a sidecar keeps running."""
 
@@ -76,7 +77,7 @@ class RestartInstances:
     reload: bool = False
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class TakeOver:
     """Replace an old server by our service. Without `facts` about it, finish a takeover that was interrupted."""
 
@@ -84,61 +85,61 @@ class TakeOver:
     facts: str = ""
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class EnableInstances:
     """Let servers start at boot that run now but are not enabled."""
 
     instances: tuple[Instance, ...]
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class MarkInstances:
     """Mark servers as running if they were started without that mark. Without it, a crash looks like a normal stop."""
 
     instances: tuple[Instance, ...]
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class AcceptMove:
     """Record in the marker files of data directories that they were moved to another NFS export, or away from one."""
 
     instances: tuple[Instance, ...]
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class RenameMark:
     """Write the host's new name into the mark of a data directory."""
 
     instance: Instance
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class ReplaceUsers:
     """In an existing configuration, put the lines of `file` in place of those of the same users."""
 
     file: File
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class Relabel:
     """Give files and directories the SELinux labels that the host's policy names for their paths."""
 
     paths: tuple[str, ...]
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class ReloadManager:
     """Let systemd read its unit files again."""
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class Remove:
     """Remove something that a deploy created. `words` are the shell function to call and its arguments."""
 
     words: tuple[str, ...]
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class Seed:
     """Call a function of `seed.sh`, which prepares a server for a snapshot.
 
@@ -150,7 +151,7 @@ class Seed:
     foreseen: bool = False
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class FirewallChange:
     """Call a function of `firewall.sh`. `name`, `wanted` and `found` are for the drift report; `rules` counts them."""
 

@@ -8,13 +8,12 @@ decides when that is safe, and the guard copies the files.
 
 from __future__ import annotations
 
-from dataclasses import dataclass
-
+from shardwright.model.frozen import frozen
 from shardwright.platforms.hosts.blueprint.model import Instance
 from shardwright.platforms.hosts.state.model import DataState, NodesState
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class RestoreIdentity:
     """Restore the saved `nodes.conf` of a stopped server. `id` is the node ID in that copy."""
 
@@ -22,7 +21,7 @@ class RestoreIdentity:
     id: str
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class CopyNodeLists:
     """Save a copy of the `nodes.conf` of verified servers. Each pair has the node ID that the server reports."""
 

@@ -13,11 +13,12 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterable, Iterator
-from dataclasses import dataclass, field, replace
+from dataclasses import field, replace
 from enum import StrEnum
 
 from shardwright.engines import VersionRange, engine_of, identify_binary
 from shardwright.errors import ObservationError
+from shardwright.model.frozen import frozen
 from shardwright.platforms.guard_header import NEWER
 from shardwright.platforms.hosts.blueprint.model import (
     Blueprint,
@@ -91,7 +92,7 @@ class Interim(StrEnum):
     LOGINS = "Accept logins"
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class Change:
     """One change: its batch, a short text without secrets, and the action."""
 
@@ -100,7 +101,7 @@ class Change:
     action: Action = field(repr=False)
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class HostChanges:
     """The changes that a host needs.
 

@@ -15,6 +15,7 @@ from pathlib import Path
 
 from shardwright.errors import ObservationError, ShardwrightError
 from shardwright.model.consent import missing_consent
+from shardwright.model.frozen import frozen
 from shardwright.model.script_output import Output
 from shardwright.platforms.hosts.blueprint.host_blueprints import HostBlueprints
 from shardwright.platforms.hosts.blueprint.model import Blueprint, BundleSource, Instance, Mount
@@ -143,7 +144,7 @@ class HostInspection:
         self._wanted.clear()
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class HostAccess:
     """Inspects and changes the hosts of one spec through `shell`.
 

@@ -11,6 +11,7 @@ import re
 from collections.abc import Collection, Iterable
 from dataclasses import dataclass, field
 
+from shardwright.model.frozen import frozen
 from shardwright.platforms.hosts.firewall.rules import Opening, overlap
 
 PRIORITY = 6379
@@ -43,7 +44,7 @@ class Zone:
         return self.name not in _BLOCK_LISTS and any(_may_contain(bound, source) for bound in self.sources)
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class Firewalld:
     """firewalld on a host. `default` is its default zone; empty if it is not active."""
 

@@ -3,10 +3,12 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from functools import cache
 from ipaddress import ip_network
 from typing import NamedTuple
+
+from shardwright.model.frozen import frozen
 
 
 class Opening(NamedTuple):
@@ -24,7 +26,7 @@ class Opening(NamedTuple):
         return f"{self.ports()} from {self.source}"
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class Rules:
     """Ports and sources, all sorted. A source is an IP address or a network.
 

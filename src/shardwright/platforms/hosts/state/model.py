@@ -6,16 +6,17 @@ Pure. It doesn't depend on pyinfra or on the blueprint.
 from __future__ import annotations
 
 import re
-from dataclasses import dataclass, field
+from dataclasses import field
 
 from shardwright.engines import Version, identify_binary
 from shardwright.errors import ObservationError, SpecError
+from shardwright.model.frozen import frozen
 from shardwright.model.signing_keys import SigningKeys
 from shardwright.platforms.hosts.firewall.state import FirewallState
 from shardwright.spec.model import ServiceManager
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class PathState:
     """One path.
 
@@ -29,7 +30,7 @@ class PathState:
     sha256: str = ""
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class NamedPathState:
     """A log file or socket that `settings` names.
 
@@ -48,7 +49,7 @@ class NamedPathState:
     is_recreated: bool = True
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class OldSocket:
     """The Unix socket of a server that no deploy has started.
 
@@ -63,7 +64,7 @@ class OldSocket:
     users: tuple[tuple[str, tuple[str, ...]], ...] = ()
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class UnitState:
     """One systemd or OpenRC service.
 
@@ -84,7 +85,7 @@ class UnitState:
     words: str = ""
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class ProcessState:
     """A process: the name of its program, its working directory and its binary.
 
@@ -100,7 +101,7 @@ class ProcessState:
     mark: str = ""
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class Origin:
     """What runs a server that no deploy has started.
 
@@ -126,7 +127,7 @@ class Origin:
     disk: str = ""
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class Starter:
     """Something on a host that runs nothing now, and can start a server which is not ours.
 
@@ -145,7 +146,7 @@ class Starter:
     servers: int = 1
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class DataState:
     """The relevant files in the data directory of an instance. Sizes are in bytes, and None if the file doesn't exist.
 
@@ -180,7 +181,7 @@ class DataState:
         return tuple(name for name, there in found.items() if there)
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class SavedData:
     """What a marked data directory says about the deployment that has written it.
 
@@ -201,7 +202,7 @@ class SavedData:
     mark: str = ""
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class NodesState:
     """The `nodes.conf` of a server, and its saved copy, as the guard reports them.
 
@@ -215,7 +216,7 @@ class NodesState:
     same: bool = False
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class DiskState:
     """The file system of a path; sizes are in KiB. `read_only` and `noexec` come from its mount options."""
 
@@ -226,7 +227,7 @@ class DiskState:
     noexec: bool = False
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class MountState:
     """A mount, as it is now or as fstab lists it."""
 
@@ -235,7 +236,7 @@ class MountState:
     options: str
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class KernelState:
     """The value of a kernel setting (the selected word, if the file lists several), and whether we may write it."""
 
@@ -243,7 +244,7 @@ class KernelState:
     writable: bool
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class Offers:
     """What the package manager says if the installed engine doesn't fit.
 
@@ -261,7 +262,7 @@ class Offers:
     error: str = ""
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class RepositoryOffer:
     """The version of the server's package that `engine.repository` has for a host, and the checked keys.
 
@@ -274,7 +275,7 @@ class RepositoryOffer:
     refusal: tuple[str, str, str] | None = None
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class HostState:
     """One host at one moment.
 

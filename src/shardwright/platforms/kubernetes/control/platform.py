@@ -14,6 +14,7 @@ from shardwright.model.certificates import Certificates
 from shardwright.model.consent import missing_consent
 from shardwright.model.drift import Truth
 from shardwright.model.drill import DrillTarget
+from shardwright.model.frozen import frozen
 from shardwright.model.hazard_kind import HazardKind
 from shardwright.model.option_words import ENVIRONMENT
 from shardwright.model.placement import PlaceForecast
@@ -149,7 +150,7 @@ _OF_PODS = ("StatefulSet", "Service")
 """The objects that `delete_emptied_pods` deletes if `cluster.yml` no longer has them."""
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class Rollout:
     """What a deploy has decided to write.
 

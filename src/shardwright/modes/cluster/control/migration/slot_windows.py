@@ -3,9 +3,10 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from math import inf
 
+from shardwright.model.frozen import frozen
 from shardwright.model.slot_steps import MigrateSlots
 from shardwright.model.slots import SlotSet
 from shardwright.model.wire import Silence
@@ -19,7 +20,7 @@ TIMEOUT = 30.0
 """Seconds for one exchange."""
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class Window:
     """Some `slots` of `step`. Their keys take about `size` bytes on the source."""
 

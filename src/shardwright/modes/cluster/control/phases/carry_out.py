@@ -6,7 +6,7 @@ anything is repeated.
 
 from __future__ import annotations
 
-from dataclasses import dataclass, replace
+from dataclasses import replace
 
 from shardwright.members.replication.control.await_saved import await_saved
 from shardwright.members.replication.control.restart import restart, restart_error
@@ -16,6 +16,7 @@ from shardwright.members.run_context import RunContext
 from shardwright.members.settings.control.shrink_files import await_fitting_data, shrink_files
 from shardwright.members.settings.evictions import shrink_phase
 from shardwright.model.backup import SaveSnapshot
+from shardwright.model.frozen import frozen
 from shardwright.model.plan import (
     Configure,
     Failover,
@@ -42,7 +43,7 @@ from shardwright.modes.cluster.topology import Topology
 from shardwright.server.error_replies import RefusalReason
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class PhaseRunner:
     """Carries out phases of plans for `topology`. `known` says which servers need a restart."""
 

@@ -9,9 +9,10 @@ from __future__ import annotations
 import http.client
 import json
 import re
-from dataclasses import dataclass
 from typing import Any
 from urllib.parse import urljoin, urlsplit
+
+from shardwright.model.frozen import frozen
 
 LONGEST_TEXT = 1_000
 """Bytes that are kept of an answer that is not JSON, such as a log."""
@@ -32,7 +33,7 @@ _WRONG_TYPE = "failed to create typed patch object"
 _MARKUP = re.compile(r"<(script|style)\b.*?(</\1>|$)|<[^>]*(>|$)", re.DOTALL | re.IGNORECASE)
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class Reply:
     """The status code, the body, and the headers ``Content-Type``, ``Retry-After`` and ``Location``."""
 

@@ -12,11 +12,11 @@ from __future__ import annotations
 import math
 import time
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
-from dataclasses import dataclass
 from datetime import datetime
 
 from shardwright.errors import PlanError
 from shardwright.model.consent import missing_consent
+from shardwright.model.frozen import frozen
 from shardwright.model.hazard_kind import HazardKind
 from shardwright.model.plan import Hazard
 from shardwright.platforms.kubernetes.control.client.api import Api, Object, if_allowed
@@ -31,7 +31,7 @@ from shardwright.spec.model import ClusterSpec
 OUT_OF_SERVICE = "node.kubernetes.io/out-of-service"
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class LostNode:
     """A node that runs no pods, as far as Kubernetes knows; or takes no new ones.
 
@@ -52,7 +52,7 @@ class LostNode:
     drained: bool = False
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class LostMember:
     """A member whose pod or volume is on a lost node.
 

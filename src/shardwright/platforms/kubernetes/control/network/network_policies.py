@@ -3,9 +3,10 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
-from dataclasses import dataclass, replace
+from dataclasses import replace
 
 from shardwright.model.drift import Drift, Fix, Truth
+from shardwright.model.frozen import frozen
 from shardwright.model.option_words import ENVIRONMENT
 from shardwright.model.report import Finding
 from shardwright.platforms.kubernetes.control.client.api import Api, if_allowed
@@ -17,7 +18,7 @@ from shardwright.spec.model import ClusterSpec
 KIND = "NetworkPolicy"
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class NamespacePolicies:
     """What a run has found out before it wrote anything.
 

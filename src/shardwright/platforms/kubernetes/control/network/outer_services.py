@@ -7,10 +7,10 @@ keep a deploy from repairing the cluster.
 from __future__ import annotations
 
 from collections.abc import Collection
-from dataclasses import dataclass
 
 from shardwright.errors import ApplyError
 from shardwright.model.drift import Drift, Fix, Truth
+from shardwright.model.frozen import frozen
 from shardwright.model.option_words import ENVIRONMENT
 from shardwright.model.progress import Progress
 from shardwright.platforms.kubernetes.control.client.api import Api, Object, if_allowed
@@ -34,7 +34,7 @@ PAUSE = 0.5
 """Seconds between two looks."""
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class OuterAddresses:
     """The outer addresses by name: those that the Services have now, and those that the last deploy saved."""
 

@@ -6,10 +6,10 @@ Each node is checked first. So a second run changes nothing and does not send th
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping, Sequence
-from dataclasses import dataclass
 from typing import TypeVar
 
 from shardwright.errors import ApplyError, ObservationError, ShardwrightError, merged
+from shardwright.model.frozen import frozen
 from shardwright.model.placement import PlaceForecast
 from shardwright.model.script_output import Output
 from shardwright.parallel import run_parallel
@@ -23,7 +23,7 @@ AT_ONCE = 8
 A = TypeVar("A")
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class PreparedNode:
     """A node that is ready for pods, and the changes that were made, as text."""
 

@@ -8,9 +8,9 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Iterator
 from contextlib import suppress
-from dataclasses import dataclass
 from uuid import uuid4
 
+from shardwright.model.frozen import frozen
 from shardwright.model.option_words import ENVIRONMENT
 from shardwright.model.progress import Progress
 from shardwright.model.report import Finding, Severity
@@ -28,7 +28,7 @@ WITHDRAW_LIMIT = 30.0
 """Time limit in seconds for two failed probes, which usually take up to 10 s, and for the nodes to learn of them."""
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class Readiness:
     """The readiness of the pods of one cluster."""
 

@@ -9,11 +9,12 @@ from __future__ import annotations
 import json
 from base64 import b64decode, b64encode
 from collections.abc import Mapping
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from typing import Any
 
 from shardwright.adapters import run_metadata
 from shardwright.errors import PlanError
+from shardwright.model.frozen import frozen
 from shardwright.model.secret import Secret
 from shardwright.platforms.kubernetes.control.client.api import Api, Status, if_allowed
 from shardwright.platforms.kubernetes.control.records.reconciler_status import create
@@ -26,7 +27,7 @@ FORMAT = 1
 _FIELD = "record.json"
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class PasswordRecord:
     """The histories by user, and for how many seconds an old password stays valid."""
 

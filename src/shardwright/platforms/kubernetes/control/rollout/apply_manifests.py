@@ -8,11 +8,12 @@ from __future__ import annotations
 
 import http.client
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from typing import Any
 
 from shardwright.errors import PlanError, ShardwrightError, merged
 from shardwright.model.drift import Drift, Fix, Truth
+from shardwright.model.frozen import frozen
 from shardwright.model.hazard_kind import HazardKind
 from shardwright.model.option_words import ENVIRONMENT
 from shardwright.platforms.kubernetes.control.client.api import MANAGER, Api, Object, Status
@@ -31,7 +32,7 @@ _UNPROTECTED = FieldChange("protection from pruning", "off", "on")
 _PROTECTION_FIELDS = frozenset(f".metadata.annotations.{name}" for name in PROTECTION)
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class ObjectChange:
     """One object that differs.
 

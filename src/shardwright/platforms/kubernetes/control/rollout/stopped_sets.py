@@ -8,9 +8,9 @@ from __future__ import annotations
 
 import json
 from collections.abc import Collection
-from dataclasses import dataclass
 
 from shardwright.errors import PlanError
+from shardwright.model.frozen import frozen
 from shardwright.model.option_words import ENVIRONMENT
 from shardwright.platforms.kubernetes.control.client.api import Api, Object, Status
 from shardwright.platforms.kubernetes.control.own_objects import read_objects
@@ -21,7 +21,7 @@ _MANAGER = "shardwright-stop"
 """Owns the fields while the cluster is stopped. Afterwards nobody does, so a deploy can change them again."""
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class SetState:
     """One StatefulSet.
 
