@@ -55,6 +55,9 @@ def split(line: str) -> list[bytes]:
         ValueError: unbalanced quotes, which a server would reject, too.
     """
     rest = line.encode()
+    # Most lines have no quotes, and a deploy reads each file of each server several times.
+    if '"' not in line and "'" not in line:
+        return rest.split()
     words = []
     while rest := rest.lstrip(_SPACE):
         word, rest = _next_word(rest)
