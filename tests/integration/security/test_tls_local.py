@@ -36,11 +36,14 @@ def local(tmp_path: Path) -> Iterator[Local]:
 
 
 def s_client(local: Local, port: int) -> str:
-    """What openssl tells of a new connection without a certificate, which the server ends."""
+    """What openssl tells of a new connection without a certificate, which the server ends.
+
+    The bus gets no command. It resets the connection after its alert, and if a write fails, openssl never reads that.
+    """
     trust = ["-CAfile", "tls/ca.crt", "-verify_ip", "127.0.0.1", "-connect", f"127.0.0.1:{port}"]
     done = subprocess.run(
         ["openssl", "s_client", "-ign_eof", *trust],
-        input="PING\r\nQUIT\r\n",
+        input="PING\r\nQUIT\r\n" if port in local.ports else "",
         capture_output=True,
         text=True,
         timeout=20,
