@@ -16,7 +16,7 @@ from tests.kit.simulation.strategies import BROKEN_CONNECTIONS, Fault, Network, 
 from shardwright.errors import ApplyError
 from shardwright.members.run_context import RunContext
 from shardwright.modes.cluster.control.converge import converge
-from shardwright.modes.cluster.control.run import verify_only
+from shardwright.modes.cluster.control.proof import verify_only
 from shardwright.modes.cluster.topology import Topology
 
 THREE = topology(3, 1)

@@ -23,7 +23,8 @@ from shardwright.members.security.control.password_rotation import Rotation
 from shardwright.model.saved_plan import SavedPlan
 from shardwright.model.seat import Seat
 from shardwright.model.secret import Secret
-from shardwright.modes.cluster.control.run import RunResult, form_and_verify, preview_plan, verify_only
+from shardwright.modes.cluster.control.proof import RunResult, verify_only
+from shardwright.modes.cluster.control.run import form_and_verify, preview_plan
 from shardwright.modes.cluster.topology import Topology
 from shardwright.spec.model import Security
 

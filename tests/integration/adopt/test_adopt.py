@@ -22,7 +22,7 @@ from shardwright.app.adopt.cluster import first_plan
 from shardwright.app.environment import topology_of
 from shardwright.frontends.cli import main
 from shardwright.modes.cluster.control.observation.discover import discover
-from shardwright.modes.cluster.control.run import verify_only
+from shardwright.modes.cluster.control.proof import verify_only
 from shardwright.modes.cluster.keep_observed_shards import keep_observed_shards
 from shardwright.spec.load import load
 

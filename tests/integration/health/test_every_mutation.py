@@ -25,7 +25,7 @@ from tests.kit.waiting import wait_for
 from shardwright.adapters.resp import RespTransport
 from shardwright.members.security.control.password_rotation import Rotation
 from shardwright.modes.cluster.control.find_drift import find_drift
-from shardwright.modes.cluster.control.run import verify_only
+from shardwright.modes.cluster.control.proof import verify_only
 
 pytestmark = [pytest.mark.engine, pytest.mark.independent]
 

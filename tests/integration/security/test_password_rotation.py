@@ -17,7 +17,7 @@ from tests.kit.traffic.login_writer import knocking
 
 from shardwright.model.progress import Moment, ProgressEvent
 from shardwright.model.secret import Secret
-from shardwright.modes.cluster.control.run import verify_only
+from shardwright.modes.cluster.control.proof import verify_only
 from shardwright.spec.model import Security
 
 pytestmark = [pytest.mark.engine, pytest.mark.independent]

@@ -20,7 +20,7 @@ from shardwright.engines import Role
 from shardwright.errors import ApplyError, ObservationError
 from shardwright.model.progress import Moment, ProgressEvent
 from shardwright.model.secret import Secret
-from shardwright.modes.cluster.control.run import verify_only
+from shardwright.modes.cluster.control.proof import verify_only
 from shardwright.spec.load import loads
 from shardwright.spec.model import Security
 

@@ -28,7 +28,8 @@ from shardwright.model.report import Finding, Report
 from shardwright.model.seat import Seat
 from shardwright.model.secret import Secret
 from shardwright.modes.cluster.control.converge import Outcome, converge
-from shardwright.modes.cluster.control.run import form_and_verify, verify_only
+from shardwright.modes.cluster.control.proof import verify_only
+from shardwright.modes.cluster.control.run import form_and_verify
 from shardwright.modes.cluster.topology import Shard, Topology
 from shardwright.ports import Transport
 from shardwright.spec.model import Security

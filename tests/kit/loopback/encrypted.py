@@ -28,7 +28,8 @@ from shardwright.model.endpoint import Endpoint
 from shardwright.model.report import Report
 from shardwright.model.seat import Seat
 from shardwright.model.secret import Secret
-from shardwright.modes.cluster.control.run import RunResult, form_and_verify, verify_only
+from shardwright.modes.cluster.control.proof import RunResult, verify_only
+from shardwright.modes.cluster.control.run import form_and_verify
 from shardwright.spec.model.tls import Tls
 
 OFFSET = 20_000

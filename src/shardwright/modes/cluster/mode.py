@@ -33,7 +33,8 @@ if TYPE_CHECKING:
     from shardwright.members.replication.vanished_hosts import Vanished
     from shardwright.members.run_context import RunContext
     from shardwright.model.placement import Placement
-    from shardwright.modes.cluster.control.run import PlanPreview, RunResult
+    from shardwright.modes.cluster.control.proof import RunResult
+    from shardwright.modes.cluster.control.run import PlanPreview
     from shardwright.modes.mode import DrillOrder, Maintenance
 
 
@@ -244,7 +245,7 @@ class ClusterMode:
 
     def verify(self, context: RunContext, *, extra_findings: Iterable[Finding], writes: bool = True) -> RunResult:
         """See `Mode.verify`."""
-        from shardwright.modes.cluster.control.run import verify_only
+        from shardwright.modes.cluster.control.proof import verify_only
 
         return verify_only(self.topology, context, canary=writes and self.spec.canary, extra_findings=extra_findings)
 

@@ -26,7 +26,8 @@ from shardwright.modes.cluster.control.observation.observe import read_fitted_st
 from shardwright.modes.cluster.control.phases.apply import PhaseSender
 from shardwright.modes.cluster.control.phases.elections import Elections
 from shardwright.modes.cluster.control.phases.wait import PhaseWait
-from shardwright.modes.cluster.control.run import RunResult, prove, wait_until_whole
+from shardwright.modes.cluster.control.proof import RunResult, prove
+from shardwright.modes.cluster.control.run import wait_until_whole
 from shardwright.modes.cluster.drill import choose
 from shardwright.modes.cluster.election_times import failover_limit, node_timeout
 from shardwright.modes.cluster.shard_copies import leading_nodes, primary_of

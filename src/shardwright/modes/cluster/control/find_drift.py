@@ -11,7 +11,7 @@ from shardwright.members.settings.control.monitor_clients import monitor_finding
 from shardwright.model.auth_state import AuthState
 from shardwright.model.seat import Seat
 from shardwright.modes.cluster.control.observation.observe import observe
-from shardwright.modes.cluster.control.run import RunResult
+from shardwright.modes.cluster.control.proof import RunResult
 from shardwright.modes.cluster.drift import drift_report, find_differences
 from shardwright.modes.cluster.keep_observed_shards import keep_observed_shards
 from shardwright.modes.cluster.merge_views import merge_views

@@ -11,9 +11,7 @@ from dataclasses import replace
 from shardwright.errors import ShardwrightError
 from shardwright.members.replication.control.await_saved import await_saved_for_proof
 from shardwright.members.replication.control.compare_replicas import (
-    ReplicaComparison,
     differing_replicas,
-    replica_findings,
 )
 from shardwright.members.replication.control.copy_buffers import with_buffer_hazards
 from shardwright.members.replication.control.distance import distance
@@ -22,24 +20,17 @@ from shardwright.members.replication.held_servers import RELEASE_LIMIT, still_he
 from shardwright.members.replication.stale_plan import refuse_stale_plan
 from shardwright.members.run_context import RunContext
 from shardwright.members.security.control.password_rotation import refused
-from shardwright.members.security.control.read_users import old_password_findings
-from shardwright.members.security.password_findings import standing_findings
 from shardwright.members.settings.control.module_data import refuse_module_removal
-from shardwright.members.settings.control.monitor_clients import monitor_findings
 from shardwright.members.settings.restart_needs import outdated_findings
 from shardwright.model.frozen import frozen
-from shardwright.model.plan import Configure, Failover, Forget, Phase, Plan, Restart, Until, steps_of, worded
+from shardwright.model.plan import Configure, Failover, Forget, Phase, Plan, Restart, Until, steps_of
 from shardwright.model.price import Price
-from shardwright.model.progress import reporting
-from shardwright.model.report import Finding, Report, Severity
+from shardwright.model.report import Finding, Severity
 from shardwright.model.saved_plan import SavedPlan
-from shardwright.model.seat import Seat
-from shardwright.modes.cluster.control.canary_keys import check_canaries
 from shardwright.modes.cluster.control.converge import Outcome, await_views, converge, spread_primaries
-from shardwright.modes.cluster.control.migration.large_keys import large_keys
 from shardwright.modes.cluster.control.migration.move_hazards import with_move_hazards
 from shardwright.modes.cluster.control.migration.time_series import refresh_time_series
-from shardwright.modes.cluster.control.observation.hidden_keys import hidden_keys, refuse_restart_with_hidden_keys
+from shardwright.modes.cluster.control.observation.hidden_keys import refuse_restart_with_hidden_keys
 from shardwright.modes.cluster.control.observation.observe import read_fitted_state, read_state, refit
 from shardwright.modes.cluster.control.observation.price_plan import price_plan
 from shardwright.modes.cluster.control.observation.read_restart_needs import (
@@ -47,11 +38,10 @@ from shardwright.modes.cluster.control.observation.read_restart_needs import (
     outdated_by_view,
     restart_needs,
 )
-from shardwright.modes.cluster.control.observation.status import look_logged_in, user_findings
 from shardwright.modes.cluster.control.phases.carry_out import PhaseRunner
 from shardwright.modes.cluster.control.phases.wait import PhaseWait, not_whole
+from shardwright.modes.cluster.control.proof import RunResult, prove
 from shardwright.modes.cluster.election_times import failed_flag_limit
-from shardwright.modes.cluster.observed_copies import observed_copies
 from shardwright.modes.cluster.plan import plan
 from shardwright.modes.cluster.plan.failovers import failover_phases
 from shardwright.modes.cluster.plan.fingerprint import Basis, basis
@@ -60,7 +50,6 @@ from shardwright.modes.cluster.plan.rolling_restart import RollingRestart
 from shardwright.modes.cluster.shard_copies import leading_nodes
 from shardwright.modes.cluster.state import ClusterState
 from shardwright.modes.cluster.topology import Topology
-from shardwright.modes.cluster.verify import verify
 from shardwright.ports import Transport
 from shardwright.waiting import Wait
 
@@ -68,43 +57,6 @@ WHOLE_LIMIT = 30.0
 """Seconds that a cluster has to become whole before it is verified, if no step is left."""
 BAN = 70.0
 """Seconds after which a forgotten node could come back: the servers refuse it for 60 s, plus a margin."""
-
-
-@frozen
-class RunResult:
-    """The result of a run.
-
-    Attributes:
-        report: the findings.
-        outcome: the result of `converge`; None if the run was read-only.
-        phases: the phases that were carried out.
-    """
-
-    report: Report
-    outcome: Outcome | None = None
-    phases: tuple[Phase, ...] = ()
-
-    @property
-    def changed(self) -> bool:
-        """Whether any step was sent to a server."""
-        return any(phase.steps for phase in self.phases)
-
-    @property
-    def fingerprint(self) -> str:
-        """The fingerprint of the run's first plan; empty if the run made no plan."""
-        return self.outcome.first.fingerprint if self.outcome is not None else ""
-
-    @property
-    def steps(self) -> tuple[str, ...]:
-        """The steps that were carried out, in order, in words."""
-        return worded(self.phases)
-
-    @property
-    def identities(self) -> dict[Seat, str]:
-        """The node ID of each server; empty if the report is not healthy."""
-        if self.outcome is None or not self.report.healthy:
-            return {}
-        return {seat: str(node.id) for seat, node in self.outcome.state.nodes.items()}
 
 
 @frozen
@@ -126,7 +78,7 @@ def preview_plan(topology: Topology, context: RunContext) -> PlanPreview:
     rotation = context.rotation
     if rotation is None:
         return _foreseen(topology, context, context.transport)
-    found = rotation.survey(_all_seats(topology))
+    found = rotation.survey(topology.living)
     rotation.refuse_strangers(found)
     if not rotation.security.closed:
         return _foreseen(topology, context, context.transport, rotation.forecast(found))
@@ -160,7 +112,7 @@ def _foreseen(
         refuse_restart_with_hidden_keys(state, transport)
     refuse_module_removal(fitted, state.views, transport)
     before, after = around
-    seats = _all_seats(topology)
+    seats = topology.living
     hazards = context.tls.hazards(seats) if context.tls is not None else ()
     phases = (*before, *context.encryption_phases(seats), *made.phases, *after)
     made = with_move_hazards(made, topology, state, replace(context, transport=transport))
@@ -206,7 +158,7 @@ def _form_and_verify(
 ) -> RunResult:
     with context.recording_rotation():
         context = replace(context, closing=_admit(topology, context, saved_plan))
-    context.change_encryption(_all_seats(topology), saved_plan.steps if saved_plan is not None else None)
+    context.change_encryption(topology.living, saved_plan.steps if saved_plan is not None else None)
     outcome = converge(topology, context, saved_plan=saved_plan)
     fitted = outcome.topology
     state = wait_until_whole(fitted, outcome.state, context)
@@ -219,7 +171,7 @@ def _form_and_verify(
     if context.rotation is not None and not not_whole(fitted, state):
         read = None if saved_plan is None else saved_plan.steps
         with context.recording_rotation():
-            context.rotation.retire(_all_seats(fitted), context.progress, read=read)
+            context.rotation.retire(fitted.living, context.progress, read=read)
     outdated = outdated_findings(fitted, state.views, outcome.ages.outdated(fitted, state.views))
     found = [
         *extra_findings,
@@ -241,29 +193,10 @@ def _admit(topology: Topology, context: RunContext, saved_plan: SavedPlan | None
     rotation = context.rotation
     if rotation is None:
         return False
-    if saved_plan is not None and any(rotation.forecast(rotation.survey(_all_seats(topology)))[0]):
+    if saved_plan is not None and any(rotation.forecast(rotation.survey(topology.living))[0]):
         seen = preview_plan(topology, replace(context, supervisor=None))
         refuse_stale_plan(saved_plan, seen.basis, seen.made)
-    return rotation.admit(_all_seats(topology), context.progress)
-
-
-def _all_seats(topology: Topology) -> list[Seat]:
-    """All living servers of `cluster.yml`. Spares get the same password, so that they can be used later."""
-    return [*topology.living]
-
-
-def _logins(topology: Topology, context: RunContext) -> list[Finding]:
-    """Findings about passwords. If an old password is known, new connections test whether servers still accept it."""
-    rotation = context.rotation
-    if rotation is None or not rotation.security.restricts:
-        return []
-    found = rotation.survey(_all_seats(topology))
-    heard = {*found.standings, *found.unheard}
-    judged = [seat for seat in _all_seats(topology) if seat in heard]
-    return [
-        *standing_findings(found.standings, stale_files=rotation.stale_files),
-        *old_password_findings(judged, rotation),
-    ]
+    return rotation.admit(topology.living, context.progress)
 
 
 def wait_until_whole(topology: Topology, state: ClusterState, context: RunContext) -> ClusterState:
@@ -378,49 +311,3 @@ def _not_in_files(phases: Iterable[Phase], context: RunContext) -> Iterator[Find
         text = f"{', '.join(names)} changed on {servers} running servers, and this run writes no configuration files"
         hint = "run the deploy, too: a server that restarts reads the old value from its file"
         yield Finding("setting-files", Severity.WARNING, "files", text, hint)
-
-
-def verify_only(
-    topology: Topology, context: RunContext, *, canary: bool = True, extra_findings: Iterable[Finding] = ()
-) -> RunResult:
-    """Read the state and verify it. Changes nothing except canary keys.
-
-    Raises:
-        ObservationError: ``password-refused``, if that is why no server can be read.
-    """
-    fitted, state = look_logged_in(topology, context)
-    _, known = restart_needs(fitted, state, context.supervisor, context.transport)
-    found = [*extra_findings, *outdated_findings(fitted, state.views, known.outdated(fitted, state.views))]
-    return RunResult(prove(fitted, state, context, canary=canary, extra_findings=found))
-
-
-def prove(
-    topology: Topology,
-    state: ClusterState,
-    context: RunContext,
-    *,
-    canary: bool,
-    extra_findings: Iterable[Finding] = (),
-    comparison: ReplicaComparison | None = None,
-) -> Report:
-    """Verify `state` and return the report. With `canary`, also write a canary key in every shard.
-
-    Only a run that has taken no step may give its `comparison`: see `replica_findings`.
-    """
-    with reporting(context.progress, "verify", "every node's own view") as progress:
-        context.keys.see(observed_copies(state))
-        extra = [*extra_findings, *context.keys.findings(topology.name)]
-        if canary and state.nodes:
-            extra += check_canaries(topology, state, context.transport, context.clock)
-        extra += [
-            *hidden_keys(state, context.transport),
-            *user_findings(topology, state, context),
-            *_logins(topology, context),
-        ]
-        extra += replica_findings(topology.name, state.links, context, deep=context.deep, earlier=comparison)
-        extra += large_keys(topology, state, context)
-        extra += monitor_findings(state.views, context.transport)
-        extra += context.encryption_findings(_all_seats(topology))
-        report = verify(topology, state, extra)
-        progress.failed = not report.healthy
-    return report
