@@ -5,12 +5,15 @@ from __future__ import annotations
 import gc
 import os
 import signal
+from collections.abc import Iterator
+from pathlib import Path
 
 import pytest
 from hypothesis import HealthCheck, settings
 from tests.kit import durations, outcomes
 from tests.kit.lab.fence import mark_clients
-from tests.kit.scheduling import ByGroup, longest_first, parse_part, share_of, shuffled, with_earlier_tests
+from tests.kit.sampling import mark_the_rest_long
+from tests.kit.scheduling import ByGroup, file_of, longest_first, parse_part, share_of, shuffled, with_earlier_tests
 from xdist.remote import Producer
 from xdist.scheduler.protocol import Scheduling
 
@@ -73,11 +76,28 @@ def pytest_addoption(parser: pytest.Parser) -> None:
     parser.addoption("--long", action="store_true", help="also run the tests marked `long`")
     parser.addoption("--part", type=parse_part, metavar="K/N", help="run part K of N parts of about equal time")
     parser.addoption("--since", metavar="COMMIT", help="run only the tests that have not passed since this commit")
+    parser.addoption("--list-files", type=Path, metavar="FOLDER", help="write there which files each section needs")
     parser.addoption("--shuffle", type=int, metavar="SEED", help="run the groups of tests in a random order")
 
 
-@pytest.hookimpl(trylast=True)
-def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
+@pytest.hookimpl(wrapper=True)
+def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> Iterator[None]:
+    """The samples are drawn before -m and -k choose, and all else after that."""
+    mark_the_rest_long(items)
+    if folder := config.getoption("--list-files"):
+        list_files(items, folder)
+    yield
+    choose(config, items)
+
+
+def list_files(items: list[pytest.Item], folder: Path) -> None:
+    """Importing all tests costs each process seconds. With these lists, a section imports only its own."""
+    for marker in ("root", "engine", "lab", "browser", "kubernetes"):
+        files = dict.fromkeys(file_of(item.nodeid) for item in items if item.get_closest_marker(marker))
+        (folder / f"{marker}.files").write_text("".join(f"{file}\n" for file in files))
+
+
+def choose(config: pytest.Config, items: list[pytest.Item]) -> None:
     """Choose among the tests that -m and -k have left. In a run with several processes, start the longest first."""
     measured = durations.read()
     seconds = {

@@ -60,14 +60,21 @@ SECONDS = {
 @pytest.fixture
 def project(tmp_path: Path) -> Path:
     shutil.copytree(ROOT / "tests/kit/lab", tmp_path / "tests/kit/lab")
-    for name in ("conftest.py", "kit/__init__.py", "kit/durations.py", "kit/outcomes.py", "kit/scheduling.py"):
+    for name in (
+        "conftest.py",
+        "kit/__init__.py",
+        "kit/durations.py",
+        "kit/outcomes.py",
+        "kit/sampling.py",
+        "kit/scheduling.py",
+    ):
         shutil.copy(ROOT / "tests" / name, tmp_path / "tests" / name)
     for name, text in (("integration/cluster/test_story.py", STORY), ("integration/test_shared.py", SHARED)):
         (tmp_path / "tests" / name).parent.mkdir(parents=True, exist_ok=True)
         (tmp_path / "tests" / name).write_text(text)
     (tmp_path / "tests/durations.json").write_text(json.dumps(SECONDS))
     (tmp_path / "pytest.ini").write_text(
-        "[pytest]\npythonpath = .\ntestpaths = tests\nmarkers =\n  long\n  independent\n"
+        "[pytest]\npythonpath = .\ntestpaths = tests\nmarkers =\n  long\n  independent\n  sampled\n  lab\n"
     )
     (tmp_path / ".gitignore").write_text("build\n__pycache__\n")
     return tmp_path
@@ -144,3 +151,35 @@ def test_the_script_refuses_a_wrong_part_before_it_installs_anything(words: list
     done = subprocess.run(command, capture_output=True, text=True, timeout=60, check=False)
     assert (done.returncode, "wanted K/N" in done.stderr) == (3, True), done.stderr
     assert os.listdir(tmp_path) == ["scripts"]
+
+
+ENUMERATION = """
+import pytest
+
+@pytest.mark.lab
+@pytest.mark.sampled(3, always=["17"])
+@pytest.mark.parametrize("number", range(40))
+def test_case(number):
+    pass
+"""
+
+
+def test_a_sample_has_the_named_cases_and_long_has_the_rest(project: Path) -> None:
+    file = "tests/test_enumeration.py"
+    (project / file).write_text(ENUMERATION)
+    sample = set(passed(project, file))
+    assert len(sample) == 4
+    assert f"{file}::test_case[17]" in sample
+    assert set(passed(project, file, "-k", "test_case", "-n", "2")) == sample
+    assert set(passed(project, file, SHARDWRIGHT_SIM_SEED="1")) != sample
+    rest = set(passed(project, file, "--long", "-m", "long"))
+    assert len(rest | sample) == 40
+    assert rest & sample == set()
+    assert passed(project, min(rest)) == [min(rest)]
+
+
+def test_the_list_of_a_section_has_each_file_with_its_marker(project: Path) -> None:
+    (project / "tests/test_enumeration.py").write_text(ENUMERATION)
+    output_of(project, "--collect-only", f"--list-files={project}")
+    assert (project / "lab.files").read_text() == "tests/test_enumeration.py\n"
+    assert (project / "engine.files").read_text() == ""

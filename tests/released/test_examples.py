@@ -17,7 +17,7 @@ from tests.kit.loopback.servers import bundled_binary
 from tests.kit.pods.helm import HELM, needs_helm
 from tests.kit.projects import specs
 from tests.released.examples import build_modules
-from tests.released.project import IMPORTED, KEYS, PASSWORD, PLACE, objects, since, unpack
+from tests.released.project import IMPORTED, KEYS, PASSWORD, PLACE, VERSIONS, objects, since, unpack
 from tests.released.readers import api_with, lacking, serving, shell_output
 
 from shardwright.app.reboot.resume import Task, earlier_turns
@@ -92,6 +92,7 @@ def test_a_backup_with_modules_is_restored(project):
 
 
 @pytest.mark.engine
+@pytest.mark.sampled(1, always=["0.3.0"])
 def test_an_interrupted_import_is_reported_and_continued(project):
     with serving(project.other("importing")) as importing:
         deployed = importing.shardwright("deploy", "importing", exits=(0, 1))
@@ -114,6 +115,7 @@ def test_an_interrupted_import_is_reported_and_continued(project):
 @pytest.mark.parametrize(
     "interrupted", [pytest.param(False, marks=pytest.mark.long), True], ids=["finished", "interrupted"]
 )
+@pytest.mark.sampled(0, always=["0.3.0-interrupted", f"{VERSIONS[-1]}-interrupted"])
 def test_a_takeover_is_continued_and_its_way_back_works(project, interrupted):
     with serving(project.other("taken")) as taken:
         (script,) = taken.base.glob("config/*/*.give-back")

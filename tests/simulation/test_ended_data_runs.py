@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import os
 from collections.abc import Iterable
 from random import Random
 
@@ -11,8 +10,7 @@ from tests.kit.fake_runs.data.cases import cases_of, effects_of, flaws_of
 from tests.kit.fake_runs.data.verbs import DATA_VERBS, MODES
 from tests.kit.fake_runs.effects import Way
 from tests.kit.fake_runs.judge import Case, Crash
-
-SEED = int(os.environ.get("SHARDWRIGHT_SIM_SEED", "0"))
+from tests.kit.sampling import SEED
 
 
 def failures(cases: Iterable[Case]) -> list[str]:
@@ -20,8 +18,9 @@ def failures(cases: Iterable[Case]) -> list[str]:
 
 
 @pytest.mark.parametrize("verb", DATA_VERBS)
+@pytest.mark.sampled(10)
 def test_a_sample_of_ends(verb: str) -> None:
-    assert failures(Random(verb).sample(list(cases_of(verb)), 1)) == []
+    assert failures(Random(verb).sample(list(cases_of(verb, SEED)), 1)) == []
 
 
 @pytest.mark.long

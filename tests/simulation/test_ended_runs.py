@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import os
 from collections.abc import Iterable
 from contextlib import nullcontext
 from dataclasses import replace
@@ -14,6 +13,7 @@ from tests.kit.fake_runs.cases import EDITS, cases_of, effects_of, trial_of
 from tests.kit.fake_runs.effects import Way
 from tests.kit.fake_runs.judge import Case, Crash
 from tests.kit.fake_runs.sentinels.trial import SentinelTrial
+from tests.kit.sampling import SEED
 
 from shardwright.app.deploy.stages import Deploy
 from shardwright.members.replication.control import last_writes
@@ -28,7 +28,6 @@ from shardwright.server.appendonly import APPENDONLY
 from shardwright.server.pending_settings import FileChange
 from shardwright.server.temporary_settings import STOPPING
 
-SEED = int(os.environ.get("SHARDWRIGHT_SIM_SEED", "0"))
 BY_KEY, FIRST = "more shards, by key", "first deploy, Redis"
 
 
@@ -75,8 +74,9 @@ def last_effect(edit: str, name: str) -> int:
 
 
 @pytest.mark.parametrize("edit", EDITS)
+@pytest.mark.sampled(30)
 def test_a_sample_of_ends(edit: str) -> None:
-    assert failures(Random(edit).sample(list(cases_of(edit)), 1)) == []
+    assert failures(Random(edit).sample(list(cases_of(edit, SEED)), 1)) == []
 
 
 @pytest.mark.long

@@ -67,6 +67,7 @@ def undisturbed() -> object:
 
 @pytest.mark.parametrize("mode", BROKEN_CONNECTIONS)
 @pytest.mark.parametrize("number", range(1, EFFECTS + 1))
+@pytest.mark.sampled(20)
 def test_cut_off_in_every_effect_the_next_run_ends_the_same(number: int, mode: str, undisturbed: object) -> None:
     cluster = servers_for(THREE)
     breaches = watch_owners(cluster)

@@ -151,6 +151,7 @@ def test_a_password_can_be_replaced_in_one_run() -> None:
 
 @pytest.mark.parametrize("mode", BROKEN_CONNECTIONS)
 @pytest.mark.parametrize("number", range(1, 19))
+@pytest.mark.sampled(14)
 def test_cut_off_in_every_effect_a_plain_run_ends_it(number: int, mode: str) -> None:
     cluster = formed("redis" if number % 2 else "valkey")
     breaches = watch(cluster)

@@ -182,6 +182,7 @@ KILLS = [*(("middle", n) for n in range(1, 15)), *(("reply", n) for n in range(4
 
 
 @pytest.mark.parametrize(("mode", "number"), KILLS)
+@pytest.mark.sampled(5)
 def test_killed_at_any_effect_of_a_change_of_engine_and_run_again(number: int, mode: str) -> None:
     """Also between a failover and its restart, and between a stop and its start: a deploy starts who does not run.
 
@@ -211,6 +212,7 @@ def test_a_crash_between_the_files_and_the_restart_starts_the_new_engine_and_the
 
 
 @pytest.mark.parametrize(("when", "replicas"), [(0.1, 1), (1.0, 1), (2.0, 1), (3.0, 1), (1.0, 2), (3.0, 2)])
+@pytest.mark.sampled(2)
 def test_a_failover_in_the_middle_of_a_rolling_restart(when: float, replicas: int) -> None:
     """A server that dies on the way is started by its service manager; a primary's part goes to its replica meanwhile."""
     scene = Scene(topology(3, replicas), ("valkey", "8.1.1"), ("valkey", "9.1.2"))

@@ -76,6 +76,7 @@ def test_an_emptied_primary_never_refuses_clients():
 
 @PRODUCTS
 @pytest.mark.parametrize("effect", range(1, 10))
+@pytest.mark.sampled(6)
 def test_the_next_run_brings_back_the_replicas_that_a_killed_one_has_reset(product, effect):
     large = topology(3, 1, product)
     cluster, small = formed(large), without_replicas(large)

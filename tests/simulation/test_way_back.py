@@ -187,6 +187,7 @@ def test_a_change_can_be_undone(name: str) -> None:
 
 
 @pytest.mark.parametrize("name", ways_back.OF_SERVERS)
+@pytest.mark.sampled(3)
 def test_a_change_that_was_killed_can_be_undone(name: str) -> None:
     """The next deploy starts at once, while the servers still work on the last step."""
     hosts = Hosts("messages")

@@ -805,6 +805,7 @@ def test_the_guard_is_not_led_out_of_a_directory_that_the_servers_own(rooted: Si
 
 
 @pytest.mark.parametrize("name", SPECS)
+@pytest.mark.sampled(1)
 def test_the_shell_scripts_have_no_known_mistakes(tmp_path: Path, name: str) -> None:
     shellcheck = shutil.which("shellcheck") or shutil.which("shellcheck", path=str(Path(sys.executable).parent))
     if shellcheck is None:

@@ -225,6 +225,7 @@ def broken_rules(function: str) -> Iterator[tuple[str, str]]:
 
 
 @pytest.mark.parametrize("function", re.findall(r"(?m)^(\w+)\(\)", RULE))
+@pytest.mark.sampled(3)
 def test_the_table_notices_each_broken_decision(function: str) -> None:
     rules = [*broken_rules(function)]
     assert len(rules) >= 2
