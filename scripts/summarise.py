@@ -105,8 +105,8 @@ def main(results: Path) -> int:
         for section in total.left_out:
             total.failures.append(f"the {section} were left out, see why below; without --strict, that is no failure")
     print("\n==== minutes and seconds; sections overlap ====\n")
-    for what, seconds in total.seconds.items():
-        print(f"{seconds // 60:3}:{seconds % 60:02}  {what}")
+    for what, took in total.seconds.items():
+        print(f"{took // 60:3}:{took % 60:02}  {what}")
     print("\n==== summary ====\n")
     for failure in total.failures:
         print(f"FAILED  {failure}")

@@ -91,7 +91,7 @@ def _meta(command: Command) -> dict[str, object]:
 
 def _variables(command: Command) -> dict[str, dict[str, object]]:
     """The variables, without their older names."""
-    options = {"spec": SPEC, **documented_options(command)}
+    options: dict[str, dict[str, object]] = {"spec": {**SPEC}, **documented_options(command)}
     return {variable_of(command, name): option for name, option in options.items() if name != "arguments"}
 
 

@@ -65,8 +65,9 @@ def _section(command: Command, verb: Verb) -> Iterator[str]:
 
 def _parameters(words: str) -> dict[str, click.Parameter]:
     """Those of the real command. One that has a function of its own may rename a flag, or leave it out."""
-    command = main
+    command: click.Command = main
     for word in words.split():
+        assert isinstance(command, click.Group)
         command = command.commands[word]
     return {parameter.name: parameter for parameter in command.params}
 
