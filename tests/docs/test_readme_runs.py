@@ -150,6 +150,7 @@ def test_a_run_prints_what_it_printed_before(checkout: Checkout) -> None:
 
 
 @pytest.mark.engine
+@pytest.mark.covers("`init`")
 def test_the_commands_work_in_their_order(checkout: Checkout) -> None:
     assert checkout.run(MAIN).returncode == 0
     outputs = {}

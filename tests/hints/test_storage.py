@@ -65,6 +65,7 @@ def test_the_command_of_the_hint_shows_why_it_is_unfit(
 
 
 @pytest.mark.usefixtures("data")
+@pytest.mark.covers("`storage`")
 def test_with_coreutils_the_writes_are_timed() -> None:
     Path("bin/dd").symlink_to(installed("busybox"))
     again = advised("storage-not-timed", types(CHECK), "shardwright")

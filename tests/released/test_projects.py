@@ -60,6 +60,7 @@ class TestEachRelease:
         assert len(before) == 6
         assert node_ids(running) == before
 
+    @pytest.mark.covers("`ledger`")
     def test_the_ledger_is_continued_and_reports_stay(self, running, tmp_path):
         old, reports = unpack(running.version, tmp_path).directory / "reports", running.directory / "reports"
         before, ledger = (old / "ledger.jsonl").read_text(), (reports / "ledger.jsonl").read_text()

@@ -106,6 +106,7 @@ def quiet() -> Callable[[Lab], None]:
 
 
 @oldest_redis
+@pytest.mark.covers("`adopt`")
 def test_a_cluster_made_by_redis_cli_is_adopted_without_changes(
     tmp_path: Path, binary: Path, password: str | None, quiet: Callable[[Lab], None]
 ) -> None:

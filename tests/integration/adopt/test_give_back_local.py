@@ -122,6 +122,7 @@ def test_what_was_changed_at_runtime_survives_the_way_in_and_the_way_back(tmp_pa
 @pytest.mark.parametrize(
     "earlier", ["", pytest.param("replicaof no one", marks=pytest.mark.long)], ids=["as-written", "amended-by-0.4.0"]
 )
+@pytest.mark.covers("the way back of a promoted server")
 def test_a_promoted_server_does_not_copy_its_former_primary(tmp_path: Path, earlier: str) -> None:
     binary = release("redis", "7.0")
     with configured(tmp_path, binary) as servers:
@@ -199,6 +200,7 @@ def test_a_server_without_persistence_keeps_its_keys_and_an_acl_file_gets_the_us
 
 
 @pytest.mark.parametrize("stage", ["stopped", pytest.param("copied", marks=pytest.mark.long)])
+@pytest.mark.covers("an interrupted takeover")
 def test_a_second_run_after_a_kill_keeps_what_clients_did_meanwhile(tmp_path: Path, stage: str) -> None:
     with configured(tmp_path) as servers:
         port = servers.ports[0]

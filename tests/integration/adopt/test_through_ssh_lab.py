@@ -50,6 +50,7 @@ def stock_server_with_socket(host: LabHost) -> None:
     host.exec("usermod -aG redis www-data && systemctl restart redis-server")
 
 
+@pytest.mark.covers("`adopt` through ssh; Debian's server with its socket and log")
 def test_debians_server_is_taken_over_and_given_back_under_its_application(lab: Lab, tmp_path: Path) -> None:
     (host,) = lab.fresh(1)
     stock_server_with_socket(host)

@@ -146,6 +146,7 @@ class TestOneAfterTheOther:
         assert "redis" not in pair.by_ansible.exec("dpkg -l").stdout
         pair.checked = said  # type: ignore[attr-defined]
 
+    @pytest.mark.covers("`deploy` by Ansible")
     def test_both_deploy_and_prove(self, pair: Pair) -> None:
         with watched_arguments("can4ry-") as seen:
             result = pair.ansible.play("-vvv", "--diff")

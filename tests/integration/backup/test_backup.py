@@ -92,6 +92,7 @@ def loaded(folder: Path, directory: Path) -> dict[str, str]:
     return found
 
 
+@pytest.mark.covers("`backup`")
 def test_a_backup_has_every_write_from_before_it_while_clients_go_on(tmp_path: Path) -> None:
     with lab(tmp_path, 6, password=PASSWORD) as made:
         site = Site(made, tmp_path, "written")
@@ -292,6 +293,7 @@ def restored(target: Site, folder: Path, *options: str) -> Result:
     return run(*RESTORE, str(target.directory), "--from", str(folder), *engine(), *options)
 
 
+@pytest.mark.covers("`restore` to other shards")
 def test_three_shards_are_restored_to_five_and_those_to_three(
     site: Site, folder: Path, other: Site, tmp_path: Path
 ) -> None:

@@ -117,6 +117,7 @@ def dated(folder: Path, year: int) -> Path:
 
 
 @BOTH
+@pytest.mark.covers("`backup` to restic and rclone")
 def test_backups_are_kept_listed_checked_and_restored_there(site: Site, target: Target, tmp_path: Path) -> None:
     target.put(dated(backed_up(site, tmp_path / "local"), 2000))
     full, _ = back_up(target.place)

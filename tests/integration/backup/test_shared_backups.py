@@ -87,6 +87,7 @@ def back_up_both(project: Project, times: int) -> tuple[Path, list[Path]]:
     return production, staging
 
 
+@pytest.mark.covers("backups of two deployments in one place")
 def test_each_keeps_and_gets_its_own_backups(project: Project) -> None:
     production, staging = back_up_both(project, 3)
     assert {*production.parent.iterdir()} == {production, *staging[1:]}

@@ -77,6 +77,7 @@ class TestOneCluster:
             assert redis.Redis.from_url(url).ping()
         assert "word" not in site.run("connect", "--json").stdout.replace("password_needed", "")
 
+    @pytest.mark.covers("`cli`")
     def test_the_client_program_is_logged_in_without_the_password_and_finds_every_key(
         self, site: Site, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
     ) -> None:
@@ -124,6 +125,7 @@ class TestOneCluster:
         assert (first.exit_code, "setting-files" in first.stdout) == (0, True), first.output
         assert (second.exit_code, "setting-files" in second.stdout) == (0, False), second.output
 
+    @pytest.mark.covers("`status`")
     def test_status_shows_each_server_and_ends_with_1_once_one_is_gone(self, site: Site) -> None:
         good = site.run("status")
         assert good.exit_code == 0, good.output

@@ -27,6 +27,7 @@ VALKEY = (
 
 
 @releases("valkey-9.1", "redis-7.0", long=("redis-8.8",))
+@pytest.mark.covers("`logs`")
 def test_each_line_has_the_true_time(binary: Path, tmp_path: Path) -> None:
     site = Local(tmp_path, 7000)
     logs = site.base / "log" / site.name

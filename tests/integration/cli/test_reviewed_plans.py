@@ -95,6 +95,7 @@ def edited(file: Path, change: Callable[[dict[str, Any]], None], *, fits: bool =
     return other
 
 
+@pytest.mark.covers("`plan`, `apply`")
 def test_a_plan_is_priced_written_read_and_carried_out_once(reviewed: Reviewed) -> None:
     made = reviewed.made
     pairs = fill(made, 600)

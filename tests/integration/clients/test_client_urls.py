@@ -98,6 +98,7 @@ def deploy_and_use(local: Local, spec: str, password: str = CANARY) -> tuple[str
 
 
 @needs_haproxy
+@pytest.mark.covers("the README's `deploy.py`; haproxy with TLS")
 def test_a_plain_client_still_works_after_one_server_has_grown(local: Local) -> None:
     tls = 'tls: {auth_clients: "yes"}\n'
     assert deploy_and_use(local, one_server(local) + tls) == ("plain", 1)

@@ -102,6 +102,7 @@ def kill(ports):
     "libraries",
     [pytest.param(IN_EVERY_RUN, id="some"), pytest.param(LASTING_LIBRARIES, id="all", marks=pytest.mark.long)],
 )
+@pytest.mark.covers("a shrink under client libraries")
 def test_busy_idle_and_new_clients_find_the_new_owners(local, libraries):
     deploy(local, 4)
     write_keys(local)

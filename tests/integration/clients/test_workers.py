@@ -105,6 +105,7 @@ def test_growth_closes_no_connection(app: Application) -> None:
     app.await_jobs()
 
 
+@pytest.mark.covers("Celery and BullMQ")
 def test_workers_follow_the_primary_to_the_new_server(app: Application) -> None:
     app.succeed("apply", "--primary", f"here:{app.ports[-1]}")
     server = app.at(app.ports[0] + PROXY_OFFSET).info()

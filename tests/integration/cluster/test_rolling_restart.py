@@ -123,6 +123,7 @@ def test_settings_that_the_data_do_not_fit_stop_one_server_only(tmp_path: Path) 
         pytest.param(("valkey", "8.1"), ("valkey", "9.1"), id="valkey-8.1-to-9.1", marks=pytest.mark.long),
     ],
 )
+@pytest.mark.covers("upgrade")
 def test_an_upgrade_loses_nothing_and_is_not_taken_back(
     tmp_path: Path, old: tuple[str, str], new: tuple[str, str]
 ) -> None:

@@ -26,6 +26,7 @@ each_redis = releases("redis-7.0", long=("redis-8.8",))
 
 
 @each_redis
+@pytest.mark.covers("a successor whose copy is not on disk yet")
 def test_a_roll_stops_no_server_and_proves_nothing_while_a_copy_is_only_in_memory(tmp_path, binary):
     with lab(tmp_path, binary=binary, settings={"appendonly": "yes"}) as made:
         assert made.deploy().healthy

@@ -124,6 +124,7 @@ def refuses_clients_while_it_saves(made, port):
         pytest.param("sentinel", "valkey", marks=pytest.mark.long),
     ],
 )
+@pytest.mark.covers("a stop in a slow shard")
 def test_a_stop_waits_for_a_successor_and_no_client_waits_for_a_last_save(tmp_path, mode, engine):
     with under(QUICK, tmp_path, mode, engine) as made, made.writing():
         primary, *replicas = made.largest_shard()

@@ -44,6 +44,7 @@ class TestOnDiskWhenProved:
         ],
         ids=["grow", "shrink", "everysec", "no-fsync"],
     )
+    @pytest.mark.covers("grow, then a power cut")
     def test_moved_keys_survive_a_power_cut(self, made: Local, before: int, after: int, persistence: str) -> None:
         with disk_at(made.base, "ext4") as disk:
             self.resize(made, before, persistence)
@@ -180,6 +181,7 @@ class TestDamagedFiles:
             assert cluster.values() == OLD | {key: "new" for key in NEW if key not in lost}
         assert all(any(data_of(made, port).glob("aside/*/appendonlydir/*.aof")) for port in shard)
 
+    @pytest.mark.covers("`restore` over damaged files")
     def test_a_restore_replaces_servers_whose_copies_are_all_damaged(self, watched: Deployment) -> None:
         deploy_with_keys(watched)
         back_up(watched)

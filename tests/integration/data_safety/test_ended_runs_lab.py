@@ -18,6 +18,7 @@ CASES = {
 
 
 @pytest.mark.parametrize("mode", CASES)
+@pytest.mark.covers("`deploy`, killed, then a crash: each mode")
 def test_what_a_killed_deploy_leaves_serves_and_survives_a_crash(lab, tmp_path, mode):
     with Hosts(lab, tmp_path, mode, node_timeout=15) as site:
         verdict = judge(site, CASES[mode], grace=PATIENT, watch=0)

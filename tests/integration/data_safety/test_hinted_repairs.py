@@ -41,6 +41,7 @@ def await_keys(watched: Deployment, keys: int) -> None:
 
 
 @pytest.mark.parametrize("more", ["", pytest.param(SNAPSHOTS, marks=pytest.mark.long)], ids=["aof", "rdb"])
+@pytest.mark.covers("`import` of files aside")
 def test_the_hint_imports_the_files_aside_and_undoes_nothing(watched: Deployment, more: str) -> None:
     port = deploy_with_keys(watched, more)
     if more == SNAPSHOTS:
@@ -73,6 +74,7 @@ def test_the_hint_imports_the_files_aside_and_undoes_nothing(watched: Deployment
     assert not client.exists("deleted")
 
 
+@pytest.mark.covers("`deploy` with an emptied directory")
 def test_the_hint_starts_a_primary_whose_directory_was_emptied(watched: Deployment) -> None:
     port = deploy_with_keys(watched, down_after=3)
     succeeds(STOP, watched)

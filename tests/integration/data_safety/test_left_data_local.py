@@ -83,6 +83,7 @@ def refusal(local, *options):
         pytest.param(CLUSTER, "data", REMOVE, id="cluster-from-the-default", marks=pytest.mark.long),
     ],
 )
+@pytest.mark.covers("another data path")
 def test_the_data_comes_along_to_another_path(local, form, former, ending):
     write(local, form, data=former)
     deploy_and_fill(local, form)

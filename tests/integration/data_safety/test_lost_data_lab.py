@@ -58,6 +58,7 @@ def release(tmp_path: Path) -> Path:
     return directory
 
 
+@pytest.mark.covers("`deploy` after a power cut and a lost disk")
 def test_a_deploy_after_a_power_cut_and_a_reinstalled_host_keeps_all_keys(lab: Lab, tmp_path: Path) -> None:
     """The last copy of the shard is on a replica that was held itself, and that the guard has released in its sandbox."""
     project = filled_cluster(tmp_path, lab)

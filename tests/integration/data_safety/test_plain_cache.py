@@ -39,6 +39,7 @@ def cluster_with_keys(made: Local, persistence: str = NOTHING) -> Keys:
     return cluster
 
 
+@pytest.mark.covers("a cache without persistence")
 def test_a_primary_that_restarts_is_replaced_and_a_shard_that_restarts_is_empty(made: Local) -> None:
     cluster = cluster_with_keys(made)
     (primary, replica), *_ = cluster.shards()

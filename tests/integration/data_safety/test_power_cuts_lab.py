@@ -42,6 +42,7 @@ CASES = {
 @pytest.mark.parametrize(
     "name", [name if name == "stale-replica" else pytest.param(name, marks=pytest.mark.long) for name in CASES]
 )
+@pytest.mark.covers("Sentinels after a power cut, beside plain servers")
 def test_all_synced_writes_are_served_after_a_power_cut(lab, tmp_path, name):
     (verdict,) = search(lab, CASES[name].cuts(1), tmp_path, limit=PATIENT)
     assert not verdict.problems, f"{verdict}\nlogs: {tmp_path}"

@@ -30,6 +30,7 @@ def edited(tmp_path):
         deployment.end()
 
 
+@pytest.mark.covers("a renamed host, another mode, refused edits")
 def test_a_host_is_renamed(edited):
     edited.begin(ALONE)
     pids = edited.pids()

@@ -49,6 +49,7 @@ def ssh_logins(host: LabHost) -> int:
 
 
 @pytest.mark.parametrize("name", [pytest.param(n, marks=[pytest.mark.long] * (n != "bundled")) for n in ENGINES])
+@pytest.mark.covers("`deploy`, `remove`: the bundled engine")
 def test_each_engine_from_bare_hosts(lab: Lab, tmp_path: Path, name: str) -> None:
     engine, more, version = ENGINES[name]
     secret = tmp_path / "metrics.secret"

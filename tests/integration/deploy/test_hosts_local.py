@@ -313,6 +313,7 @@ def test_the_password_is_nowhere_but_in_its_files(local: Local) -> None:
         redis.Redis("127.0.0.1", local.ports[0]).ping()
 
 
+@pytest.mark.covers("`prune`")
 def test_old_versions_are_pruned_and_none_that_is_used(local: Local) -> None:
     """Made of copies of the real one; a server that runs from an old version keeps it, and so does another's link."""
     assert local.run().proved

@@ -20,6 +20,7 @@ def served_slots(local):
     return [int(client("127.0.0.1", port).cluster("INFO")["cluster_slots_ok"]) for port in local.ports]
 
 
+@pytest.mark.covers("`deploy`, `verify`, `backup` and a rebuild")
 def test_a_cluster_is_deployed_verified_backed_up_and_rebuilt(tmp_path):
     with claimed(tmp_path) as local:
         deploy = local.run()

@@ -481,6 +481,7 @@ def test_an_image_holds_all_that_its_server_and_its_shell_need(
     assert done.stdout == "Valkey\n", done.stderr
 
 
+@pytest.mark.covers("`bundle`")
 def test_a_debian_bundle_speaks_tls(installed: Site) -> None:
     output = said(installed.server(), "--port", "0", "--tls-port", "21099", "--tls-cert-file", "/nonexistent")
     assert "Failed to load certificate" in output or "Failed to configure TLS" in output

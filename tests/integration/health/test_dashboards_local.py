@@ -248,6 +248,7 @@ def tells_pods_of_the_same_name_apart(seen: Watched, primary: int) -> None:
     until(lambda: pod.tile("Keys"), seen.servers[primary].dbsize)
 
 
+@pytest.mark.covers("`monitoring`, `targets`")
 def test_a_cluster_under_load_and_through_a_failover(local: Local) -> None:
     with watched(local, "shards: 3\nreplicas: 1", local.ports) as seen:
         for server in seen.servers.values():  # the test decides when there is a failover

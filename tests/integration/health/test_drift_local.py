@@ -48,6 +48,7 @@ def fingerprints(local: Local) -> dict[str, str]:
     }
 
 
+@pytest.mark.covers("`drift`")
 def test_files_servers_and_services_are_compared_and_a_deploy_repairs_them(local: Local) -> None:
     assert local.run().proved
     assert drift(local, 0) == []

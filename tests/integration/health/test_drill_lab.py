@@ -172,6 +172,7 @@ def test_a_cut_ends_by_itself_if_the_drill_is_killed(cluster: Deployed, tmp_path
     assert left(one) == ""
 
 
+@pytest.mark.covers("`reboot`")
 def test_a_reboot_stops_at_a_failed_command_and_resumes_there(cluster: Deployed) -> None:
     """It is here for the hosts. The command fails on a host whose server is a primary, too."""
     hosts, booted = cluster.hosts, boot_ids(cluster.hosts)

@@ -63,6 +63,7 @@ def up(port: int) -> bool:
     return True
 
 
+@pytest.mark.covers("`drill`")
 def test_drills_end_with_everything_as_it_was(local: Local) -> None:
     led, before = primaries(local), local.pids()
 

@@ -42,6 +42,7 @@ def about_keys(made: Lab) -> list[Finding]:
 
 
 @releases("valkey-9.1", "redis-7.0", long=("valkey-8.1", "redis-8.0", "redis-8.8"))
+@pytest.mark.covers("`verify`")
 def test_verify_finds_them_and_its_hint_brings_them_back(
     tmp_path: Path, binary: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:

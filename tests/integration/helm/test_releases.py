@@ -33,6 +33,7 @@ def slots_of_primaries(pods: Pods) -> list[int]:
     return sorted(counts.values())
 
 
+@pytest.mark.covers("Helm, `chart`, `image`; pruning")
 def test_helm_installs_grows_and_keeps_the_data(release: Release) -> None:
     pods, any_user = release.pods, {"podSecurityContext": {"runAsUser": 1000650000}}
     pods.kubectl("create", "quota", "team", "--hard=requests.cpu=1,requests.memory=1Gi,limits.memory=6Gi")

@@ -32,6 +32,7 @@ def await_agreement(made):
     wait_for(agrees, "the servers agree", 120)
 
 
+@pytest.mark.covers("a failover of an import's target")
 def test_a_failover_is_noticed_and_the_keys_then_go_to_the_new_primary(tmp_path):
     with lab(tmp_path, 6) as made:
         made.deploy()

@@ -125,6 +125,7 @@ def cluster(deployed: Local) -> Local:
     return deployed
 
 
+@pytest.mark.covers("`import` from files")
 def test_files_of_redis_8_and_valkey_arrive_whole_after_a_kill(cluster: Local, tmp_path: Path, monkeypatch) -> None:
     redis_8, wanted = release_or_skip("redis", "8.8"), {}
     for name, program in (("redis", redis_8), ("valkey", bundled_binary())):

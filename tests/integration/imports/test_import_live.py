@@ -82,6 +82,7 @@ def assert_moved(writer, sources, into, *, entries_read: bool = True) -> None:
 
 
 @pytest.mark.parametrize(("shards", "large"), [(3, 2 << 20), pytest.param(4, 50_000_000, marks=long)])
+@pytest.mark.covers("`import` from servers")
 def test_redis_8_moves_into_a_valkey_cluster_while_clients_write(tmp_path, shards, large) -> None:
     program = release_or_skip("redis", "8.8")
     with (

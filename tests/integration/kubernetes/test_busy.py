@@ -30,6 +30,7 @@ def pods(kubernetes, tmp_path):
         yield made
 
 
+@pytest.mark.covers("`stop` with a killed server; the liveness probe")
 def test_a_server_at_maxclients_lives_on_and_a_kill_during_its_last_save_is_reported(pods):
     pods.write(
         ('settings: {cluster-node-timeout: "5000"}', "mode: standalone\ntls: true"),

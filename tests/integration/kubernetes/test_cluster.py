@@ -74,6 +74,7 @@ def test_an_image_that_no_node_has_and_a_quota_are_named_and_once_corrected_forg
     environment.write()
 
 
+@pytest.mark.covers("`deploy`, killed and run again")
 def test_a_deploy_that_is_killed_is_finished_by_the_next(environment: Pods) -> None:
     process = environment.start("deploy")
     read_until(process, "introduce")
@@ -182,6 +183,7 @@ def test_a_service_that_leads_nowhere_is_not_proved(pods: Pods) -> None:
     assert (code, "service-un" in said) == (0, False), said
 
 
+@pytest.mark.covers("`render`")
 def test_rendered_manifests_are_accepted_by_the_api_server(pods: Pods) -> None:
     code, said = pods.run("render", "--out", str(pods.directory / "manifests"))
     assert code == 0, said
@@ -339,6 +341,7 @@ def test_pods_are_neither_stopped_nor_removed_while_keys_are_hidden(pods: Pods) 
     assert lost_writes(pods.address(), {"hidden": "v"}) == 0
 
 
+@pytest.mark.covers("`remove`")
 def test_a_removal_keeps_the_volumes_and_a_later_deploy_finds_the_data(pods: Pods) -> None:
     """All Services are new then, so no server knows the address of another. The API server restarts meanwhile."""
     with redis.RedisCluster(host=pods.address(), password=CANARY) as client:

@@ -137,6 +137,7 @@ def deploy(pods, *words, code=0):
     return said
 
 
+@pytest.mark.covers("`deploy` after a drain, with local volumes")
 def test_an_evicted_member_gives_up_its_local_volume_only_with_consent(pods):
     deploy(pods, "--allow=starts-second-cluster")  # Kubernetes may still be deleting the claims of earlier tests
     before, node = volumes(pods), fullest_node(pods)

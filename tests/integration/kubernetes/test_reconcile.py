@@ -110,6 +110,7 @@ class TestOneCluster:
         reconciler.start("--allow", re.findall(r"takes-over-fields@\w+", hint)[0])
         reconciler.until_ready()
 
+    @pytest.mark.covers("`reconcile`")
     def test_the_replicas_of_two_primaries_that_lost_their_volumes_at_once_take_over(self, reconciler):
         """The third primary is no majority, so the servers elect nobody."""
         pods = reconciler.pods

@@ -164,6 +164,7 @@ def test_new_clients_reach_a_sentinel_and_haproxy_while_a_pod_is_deleted(ha: Sen
         ha.pods.await_ready()
 
 
+@pytest.mark.covers("`deploy` with Sentinels")
 def test_pods_that_are_all_deleted_serve_again_without_us(ha: SentinelPods) -> None:
     confirmed(ha, "deleted")
     asked = ("get", "pods", "--output=jsonpath={.items[*].status.podIP}")

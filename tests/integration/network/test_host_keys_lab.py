@@ -246,6 +246,7 @@ def test_tunnels_and_uploads_need_the_right_key_too(home):
             connections.forward(bad, sshd, 60)
 
 
+@pytest.mark.covers("changed host keys and host certificates")
 def test_a_changed_host_of_the_users_inventory_gets_no_deploy_even_from_a_second_run(home):
     home.add_all(["changed"])
     for _ in range(2):

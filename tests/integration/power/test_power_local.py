@@ -87,6 +87,7 @@ def hide_keys(local, names):
     return target
 
 
+@pytest.mark.covers("`stop` and `remove` with hidden keys")
 def test_no_verb_ends_a_server_whose_hidden_keys_its_next_start_would_delete(cluster):
     names = [f"{{hidden}}{n}" for n in range(10)]
     holder, before = hide_keys(cluster, names), processes(cluster)
@@ -102,6 +103,7 @@ def test_no_verb_ends_a_server_whose_hidden_keys_its_next_start_would_delete(clu
     assert missing(cluster, dict.fromkeys(names, "v")) == []
 
 
+@pytest.mark.covers("`restart`")
 def test_one_primary_is_restarted_after_a_handover_and_no_other(cluster):
     before, primary = processes(cluster), next(port for port, above in roles(cluster)[0].items() if above is None)
     assert says(done := cluster.shardwright("restart", ".", f"here:{primary}", "--dry"), 0, "fail over"), done
@@ -124,6 +126,7 @@ def test_a_restart_deploys_nothing(cluster):
     assert cluster.shardwright("restart", ".", "--dry").code == 0
 
 
+@pytest.mark.covers("`stop`, `start`")
 def test_a_stop_under_a_writer_loses_nothing_and_a_start_has_the_same_primaries(cluster):
     before, known = roles(cluster), keys(cluster)
     assert says(done := cluster.shardwright("stop", "."), 4, "--allow stops-servers"), done
@@ -180,6 +183,7 @@ def test_all_servers_are_restarted_without_a_failed_write(cluster):
     assert (told.failed, missing(cluster, told.acknowledged)) == ([], [])
 
 
+@pytest.mark.covers("`remove` without persistence")
 def test_a_removal_asks_before_it_deletes_keys_that_are_only_in_memory(local):
     port, spec = local.ports[0], SMALL.format(name=local.name, ports=local.ports[:1]) + "mode: standalone\n"
     removal = ("remove", *STOP[1:])

@@ -64,6 +64,7 @@ def test_a_failed_operation_on_one_cache_host_leaves_all_of_them_bare(project):
     assert result.code == 3
 
 
+@pytest.mark.covers("`deploy` in the user's own project: packages by apt")
 def test_one_command_deploys_the_cluster_between_the_users_operations(deployed):
     assert "16,384 of 16,384 slots served" in deployed.first.out.splitlines()[-1]
     assert {server.cluster("info")["cluster_state"] for server in deployed.servers()} == {"ok"}
@@ -157,6 +158,7 @@ def test_a_web_host_that_is_down_does_not_stop_the_cluster(deployed, changed):
     assert result.code == plain.code
 
 
+@pytest.mark.covers("rebuild from a backup")
 def test_reimaged_hosts_are_rebuilt_from_a_backup(deployed):
     deployed.write("save.py", IMPORTS + 'backup("cache.yml", to="backups")\n')
     assert deployed.type("pyinfra -y inventory.py save.py").code == 0

@@ -75,6 +75,7 @@ def assert_back(local, keys, least):
         pytest.param("8.8", 0, 0, marks=long),
     ],
 )
+@pytest.mark.covers("rebuild of a full cache")
 def test_a_full_cache_is_rebuilt_with_the_same_spec(tmp_path, engine, shards, replicas):
     with claimed(tmp_path) as local:
         write_spec(local, engine, shards, replicas)

@@ -81,6 +81,7 @@ def assert_back(made: Deployment) -> None:
     assert [*made.base.rglob("*seed*")] == []
 
 
+@pytest.mark.covers("rebuild of Sentinels, run twice")
 def test_sentinels_are_rebuilt_and_the_same_command_keeps_later_writes(saved: Saved, tmp_path: Path) -> None:
     with lost(tmp_path, saved) as made:
         with clients_at_the_door(made.ports) as entered:

@@ -78,6 +78,7 @@ def test_into_a_running_cluster(source, folder):
     assert_restored(source.clients(), done.stdout)
 
 
+@pytest.mark.covers("`restore` to Sentinels")
 def test_into_sentinels_after_a_killed_run(folder, tmp_path):
     with block(3) as ports:
         made = Deployment(tmp_path, ports)

@@ -54,6 +54,7 @@ def names(clients: redis.RedisCluster) -> set[bytes]:
     return set(clients.scan_iter())
 
 
+@pytest.mark.covers("`restore` of chosen keys")
 def test_only_the_missing_keys_of_the_pattern_come_back(clients: redis.RedisCluster) -> None:
     clients.delete(*USERS, b"user:\xff", "user", "cart:1")
     clients.set("user:2", "newer")

@@ -51,6 +51,7 @@ def assert_comes_back(site: Site, *slots: int) -> None:
         assert {*primary.config_get("save", "cluster-require-full-coverage").values()} == {"3600 1", "yes"}
 
 
+@pytest.mark.covers("`restore` of lost shards")
 def test_a_lost_shard_is_served_only_with_its_keys(tmp_path: Path) -> None:
     with lab(tmp_path, 6, password=PASSWORD) as made:
         site = saved(Site(made, tmp_path, "lost"))

@@ -49,6 +49,7 @@ def lost(made: Lab, acknowledged: Mapping[str, str]) -> list[str]:
 
 
 @newest_valkey
+@pytest.mark.covers("a new password")
 def test_no_login_is_refused_while_its_password_is_valid(tmp_path: Path, binary: Path) -> None:
     with lab(tmp_path, binary=binary, password=OLD, settings=SETTINGS) as made:
         assert deploy(made, Security(Secret(OLD)))[0].healthy

@@ -76,6 +76,7 @@ def cluster(local: Local) -> redis.RedisCluster:
     return redis.RedisCluster.from_url(url, ssl_ca_certs=str(local.directory / "tls/ca.crt"), decode_responses=True)
 
 
+@pytest.mark.covers("TLS")
 def test_everything_is_encrypted_and_certificates_are_renewed_under_open_connections(local: Local) -> None:
     local.write(local.spec("tls: true"))
     first = local.run("cluster", "-vvv", "--diff")

@@ -53,6 +53,7 @@ def copies(made: Lab) -> list[tuple[int, int]]:
 
 @newest_valkey
 @pytest.mark.parametrize("before", [FIRST, None])
+@pytest.mark.covers("users")
 def test_users_replace_the_one_password_and_nobody_is_refused_until_the_end(
     tmp_path: Path, binary: Path, before: str | None
 ) -> None:

@@ -68,6 +68,7 @@ def test_proxies_reload_under_systemd_and_keep_their_clients(made: Deployment) -
     assert made.run().changed_nothing
 
 
+@pytest.mark.covers("`deploy` with Sentinels, a lost host")
 def test_a_lost_host_is_replaced_and_comes_back_as_a_replica(lab: Lab, made: Deployment) -> None:
     old = made.primary()
     assert old is not None

@@ -34,6 +34,7 @@ def findings(local: Local) -> dict[str, dict[str, str]]:
     return {finding["code"]: finding for finding in report["findings"]}
 
 
+@pytest.mark.covers("a single server")
 def test_one_server_is_restarted_only_with_consent_and_comes_back_from_a_backup(local: Local) -> None:
     port = local.ports[0]
     write(local, "mode: standalone")

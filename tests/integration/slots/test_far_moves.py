@@ -99,6 +99,7 @@ def far_move(directory, binary, round_trip=0.01, unrest="", **options):
 
 
 @releases("redis-7.0", long=("valkey-8.1", "redis-8.8"))
+@pytest.mark.covers("a move by key from 80 ms away")
 def test_a_far_move_needs_few_round_trips_and_its_estimate_counts_them(tmp_path, binary, monkeypatch):
     move_by_key(monkeypatch)
     with far_move(tmp_path, binary, 0.08) as move:

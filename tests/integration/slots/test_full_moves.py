@@ -43,6 +43,7 @@ def keys_of(made: Lab) -> set[str]:
 
 @release_cases("replicas", ("valkey-9.1", 0), long=[("valkey-9.1", 1), ("redis-7.0", 1), ("redis-8.8", 1)])
 @pytest.mark.usefixtures("short_ban")
+@pytest.mark.covers("a full cache grows and shrinks")
 def test_a_full_cache_grows_and_shrinks_only_with_consent(tmp_path: Path, binary: Path, replicas: int) -> None:
     with four_shards(tmp_path, binary, CACHE, replicas) as made:
         old = primaries(made)

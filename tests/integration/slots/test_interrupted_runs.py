@@ -60,6 +60,7 @@ def replace_primary(made: Lab, port: int) -> int:
 
 @releases("redis-7.0")
 @pytest.mark.parametrize("end", ["source", pytest.param("target", marks=pytest.mark.long)])
+@pytest.mark.covers("an interrupted move, then a crash")
 def test_a_move_by_key_closes_its_open_slots_first(tmp_path: Path, binary: Path, end: str, monkeypatch) -> None:
     move_by_key(monkeypatch)
     with formed(tmp_path, 6, binary=binary) as made:

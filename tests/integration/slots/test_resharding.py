@@ -43,6 +43,7 @@ BIG = {f"big{n}": 500_000 for n in range(20)}
 
 
 @each_release
+@pytest.mark.covers("grow and shrink")
 def test_three_shards_become_four_and_three_again(tmp_path: Path, binary: Path) -> None:
     password = "a b\"c'#$"
     with formed(tmp_path, 8, binary=binary, password=password) as made:
