@@ -18,18 +18,19 @@ pytestmark = [pytest.mark.engine, pytest.mark.independent]
 
 
 class CopyClock:
-    """A clock by which each step of a copy takes 20 s, and nothing else takes time, however busy this machine is."""
-
-    sleep = staticmethod(time.sleep)
+    """A clock by which a pause takes 20 s if the copy has advanced. Nothing else takes time, however busy this machine is."""
 
     def __init__(self, replica):
         self._replica, self._steps = replica, set()
 
-    def now(self):
+    def sleep(self, seconds):
+        time.sleep(seconds)
         info = self._replica.info()
         self._steps.add(
             (info.get("master_sync_read_bytes", 0) // 200_000, info.get("loading_loaded_bytes", 0) // 200_000)
         )
+
+    def now(self):
         return 20.0 * len(self._steps)
 
 
