@@ -18,7 +18,7 @@ pytestmark = [pytest.mark.engine, pytest.mark.independent]
 
 
 class CopyClock:
-    """A clock by which a pause takes 20 s if the copy has advanced. Nothing else takes time, however busy this machine is."""
+    """A clock by which a pause takes 20 s if the copy has advanced. Nothing else takes time, even on a busy machine."""
 
     def __init__(self, replica):
         self._replica, self._steps = replica, set()
