@@ -5,7 +5,6 @@ from __future__ import annotations
 import ctypes
 import hashlib
 import os
-import re
 import shutil
 import socket
 import subprocess
@@ -174,12 +173,15 @@ def test_a_part_that_is_slow_goes_on_until_it_is_done(tmp_path: Path, path: str)
     late_awk.chmod(0o755)
     path = f"{tmp_path}:{path}"
     server = tmp_path / "server"
-    server.write_text("#!/bin/sh\nfor n in $(seq 14); do /bin/sleep 0.5; done\necho Valkey server v=9.1.2\n")
+    server.write_text(
+        '#!/bin/sh\necho start >>"$0.starts"\nfor n in $(seq 14); do /bin/sleep 0.5; done\necho Valkey server v=9.1.2\n'
+    )
     server.chmod(0o755)
     text = hurried(host_questions.look_script([blueprint(tmp_path, 23090)]))
     done = subprocess.run(["sh", "-c", text], env={"PATH": path}, capture_output=True, text=True, timeout=300)
     state = parse(done.stdout.splitlines())
     assert (state.silent, state.engine) == ((), "Valkey server v=9.1.2")
+    assert (tmp_path / "server.starts").read_text() == "start\n", "a busy host does no work twice"
 
 
 def test_a_host_that_gets_no_processor_is_not_told_to_unmount_its_disk(environment, tmp_path, monkeypatch) -> None:
@@ -198,9 +200,8 @@ def test_a_host_that_gets_no_processor_is_not_told_to_unmount_its_disk(environme
 
 def hurried(script: str) -> str:
     """The same script with less patience for what stands still."""
-    text, count = re.subn(r'\b(attempt|limit) (\d+|"\$seconds") ', r"\1 2 ", script)
-    assert count == 2
-    return text
+    assert script.count('attempt "$seconds" ') == 1
+    return script.replace('attempt "$seconds" ', "attempt 2 ")
 
 
 @contextmanager

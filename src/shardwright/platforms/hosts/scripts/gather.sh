@@ -2,7 +2,7 @@
 # Inspects a host and changes nothing. Runs in dash and busybox. Prints one fact per line, with tabs between the fields.
 #
 # Run as: sh -c "$SELF" gather main. SELF is this text; the SW_* variables say what to inspect (lists: one item per line).
-# One process runs all parts. If it is late, each missing part runs again in its own process, for as long as it makes progress.
+# One process runs all parts, for as long as it makes progress. If it stands still, each missing part runs again in its own.
 # A part that does not finish is reported as `silent <part> <why>`: `late` if it stood still, as on a hung mount; `slow` if the
 # whole look has used up SW_LOOK_SECONDS, as on a host that is short of CPU; else its exit code. The script itself never fails.
 # Every deploy runs it on every host, and most of its time goes into starting processes. So it starts few.
@@ -39,6 +39,9 @@ read_theirs() { # FILE in a directory that a server can write: like `read_first`
   first=
   [ -f "$1" ] && first=$(with_file "$1" first_line 2>/dev/null)
 }
+
+# The function of other_users.sh misses this setting in dash, whose `read` gets no end of the line from /proc/sys.
+if read_first /proc/sys/fs/protected_hardlinks && [ "$first" = 1 ]; then is_no_foreign_hard_link() { :; }; fi
 
 first_line() { { IFS= read -r first || [ -n "$first" ]; } && printf %s "$first"; }
 
@@ -286,7 +289,7 @@ part_instances() {
 
 part_nodes() { # by our own script there, which knows whole lists of nodes from damaged ones; an old one says nothing
   # shellcheck disable=SC2016  # for awk
-  with_file "$SW_GUARD" awk -F '[ =]' '$1 == "outside" { print "outside\t" $2 }
+  with_file "$SW_GUARD" awk -F '[ =]' '/^outside([ =]|$)/ { print "outside\t" $2 }
     /^[a-z_]+=|^# version: / { head = head "guard-header\t" $0 "\n" }
     /^# version: / { printf "%s", head }
     /^# resolved: / { print "resolved\t" $3 "\t" $4 }' || return 0
@@ -407,10 +410,16 @@ process_version() {
   if [ "$uid" = "$own_uid" ]; then /proc/self/fd/0 --version; else as_process /proc/self/fd/0 --version; fi
 }
 
-process_mark() { # of the directory in which $pid works
+is_our_server() { # whether $pid is in one of our pidfiles, and works in one of our data directories
+  case $newline$our_pids$newline in *"$newline$pid$newline"*) ;; *) return 1 ;; esac
+  # shellcheck disable=SC3013  # dash and busybox know -ef
+  case $SW_INSTANCES in *"|$directory|"*) [ "$directory" -ef "/proc/$pid/cwd" ] ;; *) return 1 ;; esac
+}
+
+process_mark() { # of the directory in which $pid works. To become its owner takes many processes.
   if [ "$uid" = "$own_uid" ]; then
     with_file "$directory/.shardwright-node" first_line
-  else
+  elif ! is_our_server || ! with_file "$directory/.shardwright-node" first_line; then
     cd "/proc/$pid/cwd" && as_process head -n 1 .shardwright-node </dev/null
   fi
 }
@@ -508,14 +517,17 @@ inside() { # processes that work in a data directory, whoever started them; but 
 }
 
 part_processes() {
-  pids=$(each "$SW_INSTANCES" one_pidfile; printf '%s\n' "$SW_SEEN_PIDS"; inside)
+  our_pids=$(each "$SW_INSTANCES" one_pidfile)
   listed=
-  each "$pids" one_process
+  each "$our_pids$newline$SW_SEEN_PIDS$newline$(inside)" one_process
 }
-one_pidfile() {
-  if read_theirs "${1##*|}"; then
-    case $first in *[!0-9]* | '') ;; *) printf '%s\n' "$first" ;; esac
-  fi
+
+one_pidfile() { # of an instance. `together` may have read it already.
+  case $pidfiles in
+    *"$newline${1%%|*}$tab"*) first=${pidfiles#*"$newline${1%%|*}$tab"} first=${first%%"$newline"*} ;;
+    *) read_theirs "${1##*|}" || return 0 ;;
+  esac
+  case $first in *[!0-9]* | '') ;; *) printf '%s\n' "$first" ;; esac
 }
 
 one_kernel() {
@@ -628,8 +640,13 @@ activity() { # <pid>: the ID, state and page faults of that process and of all b
 }
 
 end_when_stalled() { # <pid> <seconds between two looks at it>
-  before=unknown
-  while sleep "$2"; do
+  before=unknown sleeper=
+  trap 'kill $sleeper; wait; exit' TERM
+  while :; do
+    sleep "$2" &
+    sleeper=$!
+    wait "$sleeper" || return
+    sleeper=
     # Some awks fail if a process ends while they read its file.
     now=$(activity "$1") || continue
     case $now in
@@ -647,29 +664,40 @@ has_time() { # sets `left`, the seconds that remain for the whole look
   [ "$left" -gt 0 ]
 }
 
-attempt() { # <seconds that it may stand still> <part>
-  has_time || { say silent "$2" slow; return; }
-  limit "$left" sh -c "$SELF" gather "$2" </dev/null &
+watched() { # <seconds that it may stand still> <argument>...: runs this script again, after `has_time`. Sets `code`.
+  patience=$1
+  shift
+  limit "$left" sh -c "$SELF" gather "$@" </dev/null &
   worker=$!
-  end_when_stalled "$worker" "$1" >/dev/null &
+  end_when_stalled "$worker" "$patience" >/dev/null &
   watcher=$!
   wait "$worker"
   code=$?
   kill "$watcher"
+} 2>/dev/null
+
+attempt() { # <seconds that it may stand still> <part>
+  has_time || { say silent "$2" slow; return; }
+  watched "$1" "$2"
   case $code in
     0) ;;
     124 | 137 | 143) if has_time; then say silent "$2" late; else say silent "$2" slow; fi ;;
     *) say silent "$2" "$code" ;;
   esac
-} 2>/dev/null
+}
+
+remember() { # <fact>: keeps what later parts would have to start processes for
+  case $1 in
+    engine"$tab"*) installed=${1#*"$tab"} installed=${installed%%"$tab"*} ;;
+    pidfile"$tab"*) pidfiles=$pidfiles$newline${1#*"$tab"} ;;
+    socket"$tab"*) SW_SEEN_PIDS=$SW_SEEN_PIDS$newline${1##*"$tab"} ;;
+  esac
+}
 
 together() { # <part>...: all of them in this process, each named once it is done
   for part in "$@"; do
     found=$("part_$part" || true) || continue
-    case $part$newline$found in
-      listeners*) SW_SEEN_PIDS=$(each "$found" one_holder) ;;
-      engine*"${newline}engine$tab"*) installed=${found#*"engine$tab"} installed=${installed%%"$tab"*} ;;
-    esac
+    case $part in engine | instances | listeners) each "$found" remember ;; esac
     printf '%s\n' "$found"
     say did "$part"
   done
@@ -681,7 +709,7 @@ main() { # <part>...
   if timeout -k 1 60 true 2>/dev/null; then limit() { exec timeout -k 1 "$@"; }
   elif timeout 60 true 2>/dev/null; then limit() { exec timeout "$@"; }
   else limit() { shift; exec "$@"; }; fi
-  seen=$(limit 5 sh -c "$SELF" gather together "$@" </dev/null 2>/dev/null)
+  seen=$(watched 2 together "$@")
   printf '%s\n' "$seen"
   SW_SEEN_PIDS=$(each "$seen" one_holder)
   export SW_SEEN_PIDS
@@ -697,6 +725,10 @@ main() { # <part>...
   done
   say end
 }
+
+pidfiles=
+# Only `main` hands this text on in the environment, which the kernel copies for each program.
+if [ "$1" != main ]; then text=${SELF-} && unset SELF && SELF=$text; fi
 
 case $1 in
   main) main base engine user paths instances trust nodes services kernel mounts disks selinux listeners processes starters ${SW_SOCKETS:+sockets} ;;
