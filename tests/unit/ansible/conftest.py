@@ -69,7 +69,7 @@ class Scripted:
     def __call__(self, command: str, stdin: bytes) -> tuple[int, str, str]:
         if b"offers_debian" in stdin:
             return 0, f"{BEGINS}\ncoming\t5:7.0.15-1~deb12u6\n", ""
-        if b"s/^masteruser /user /p" in stdin and not isinstance(self.answers[0], Exception):
+        if b'sub(/^masteruser /, "user ")' in stdin and not isinstance(self.answers[0], Exception):
             return 0, f"{BEGINS}\n", ""  # no file has a login of members
         answer = self.answers[len(self.sent)]
         self.sent.append((command, stdin.decode()))

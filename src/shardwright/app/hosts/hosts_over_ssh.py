@@ -59,21 +59,20 @@ def servers_platform(
         progress: is told what a restart waits for on its host.
         down: returns the members that the run skips.
     """
-    spec, told = environment.spec, cache(partial(_judge, environment)) if checks_hosts else tuple
+    spec, told = environment.spec, cache(partial(_judge, environment, connections)) if checks_hosts else tuple
     if spec.transport is Transport.SSH or restart or lock:
         platform = _platform(connections, environment, down, lock=lock, restart=restart, say=say, progress=progress)
         return replace(platform, told=told, limited=UNSEEN)
-    guards = partial(_try_guards, environment) if checks_hosts else None
+    guards = partial(_try_guards, environment, connections) if checks_hosts else None
     return HostsPlatform(told=told, limited=UNSEEN, guards=guards)
 
 
-def _try_guards(environment: Environment, seats: Collection[Seat]) -> tuple[Finding, ...]:
-    """Log in to the hosts of these seats, and try their guards."""
+def _try_guards(environment: Environment, connections: Connections, seats: Collection[Seat]) -> tuple[Finding, ...]:
+    """Try the guards on the hosts of these seats."""
     from shardwright.platforms.hosts.control.host_shell import HostShell
     from shardwright.platforms.hosts.control.try_guards import try_guards
 
-    with open_connections(environment.spec.hosts) as connections:
-        return try_guards(environment.spec, environment.addresses, HostShell(connections), seats)
+    return try_guards(environment.spec, environment.addresses, HostShell(connections), seats)
 
 
 @contextmanager
@@ -120,12 +119,11 @@ def keep_alive(transport: Any) -> None:
     ssh.keep_alive(transport)
 
 
-def _judge(environment: Environment) -> tuple[HostSummary, ...]:
+def _judge(environment: Environment, connections: Connections) -> tuple[HostSummary, ...]:
     """Return what is wrong on the hosts."""
     from shardwright.platforms.hosts.control.check_hosts import check_hosts
 
-    with host_access(environment) as access:
-        return check_hosts(access)
+    return check_hosts(_access(environment, connections))
 
 
 def require_hosts(environment: Environment) -> None:
@@ -161,12 +159,16 @@ def measure_storage(environment: Environment) -> tuple[tuple[StorageState, tuple
 @contextmanager
 def host_access(environment: Environment) -> Iterator[HostAccess]:
     """Provide access to the hosts, over connections that are closed at the end."""
+    with open_connections(environment.spec.hosts) as connections:
+        yield _access(environment, connections)
+
+
+def _access(environment: Environment, connections: Connections) -> HostAccess:
     from shardwright.platforms.hosts.control.host_access import HostAccess
     from shardwright.platforms.hosts.control.host_shell import HostShell
 
-    with open_connections(environment.spec.hosts) as connections:
-        shell = HostShell(connections, folder=folder_key(environment.spec), spec=environment.spec)
-        yield HostAccess(environment.spec, environment.blueprints, shell)
+    shell = HostShell(connections, folder=folder_key(environment.spec), spec=environment.spec)
+    return HostAccess(environment.spec, environment.blueprints, shell)
 
 
 def _platform(

@@ -12,6 +12,7 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from functools import cached_property
+from typing import NamedTuple
 
 from shardwright.engines import Engine, engine_of
 from shardwright.errors import Problem, SpecError
@@ -36,6 +37,15 @@ from shardwright.spec.model.sidecars import EXPORTER
 __all__ = ["BundleFacts", "engine_install"]
 
 
+class _Traits(NamedTuple):
+    """What only the inspection of a host tells. See `blueprint`."""
+
+    selinux: bool = False
+    user_namespaces: bool = True
+    huge_pages: bool = True
+    version: str = ""
+
+
 class HostBlueprints:
     """The blueprints of the hosts of `spec`. Each is built once."""
 
@@ -48,35 +58,11 @@ class HostBlueprints:
         self._spec = spec
         self._processes = processes
         self._certificates = certificates
-        self._made: dict[tuple[str, bool, bool, bool, str], dict[ServiceManager, Blueprint]] = {}
+        self._made: dict[tuple[str, ServiceManager, _Traits], Blueprint] = {}
 
-    def of(
-        self,
-        host: HostSpec,
-        *,
-        selinux: bool = False,
-        user_namespaces: bool = True,
-        huge_pages: bool = True,
-        version: str = "",
-    ) -> dict[ServiceManager, Blueprint]:
-        """The blueprints of a host, by service manager."""
-        key = host.name, selinux, user_namespaces, huge_pages, version
-        if key not in self._made:
-            self._made[key] = {
-                spec.service_manager: blueprint(
-                    spec,
-                    self._processes,
-                    host.name,
-                    engine,
-                    self._certificates,
-                    selinux=selinux,
-                    user_namespaces=user_namespaces,
-                    huge_pages=huge_pages,
-                    version=version,
-                )
-                for spec, engine in self._decided
-            }
-        return self._made[key]
+    def of(self, host: HostSpec) -> dict[ServiceManager, Blueprint]:
+        """The blueprints of a host that is not inspected yet, by service manager."""
+        return {manager: self._blueprint(host, manager, _Traits()) for manager in self._specs}
 
     def fitting(self, host: HostSpec, state: HostState) -> Blueprint:
         """The blueprint for the service manager and the engine that the host has, and for the way it is hardened.
@@ -84,16 +70,22 @@ class HostBlueprints:
         The files follow the installed engine, not the wanted one: that reads them if a server restarts now.
         """
         installed = state.installed_version(engine_of(self._spec.engine.product.value).product)
-        # Only the zone's line depends on the version. Other hosts are spared a second rendering.
+        # Only the zone's line depends on the version, and that of the bundle is the default. This spares a rendering.
         version = str(installed) if installed is not None and host.zone else ""
-        candidates = self.of(
-            host,
-            selinux=bool(state.selinux),
-            user_namespaces=allows_user_namespaces(state),
-            huge_pages=not forbids_huge_pages(state),
-            version=version,
-        )
-        return candidates.get(state.manager) or next(iter(candidates.values()))
+        if self._bundle is not None and version == self._bundle.version:
+            version = ""
+        traits = _Traits(bool(state.selinux), allows_user_namespaces(state), not forbids_huge_pages(state), version)
+        manager = state.manager if state.manager in self._specs else next(iter(self._specs))
+        return self._blueprint(host, manager, traits)
+
+    def _blueprint(self, host: HostSpec, manager: ServiceManager, traits: _Traits) -> Blueprint:
+        key, spec = (host.name, manager, traits), self._specs[manager]
+        if key not in self._made:
+            engine = engine_install(spec, self._bundle, watched=server_of(self._processes).needs.watchers is not None)
+            self._made[key] = blueprint(
+                spec, self._processes, host.name, engine, self._certificates, **traits._asdict()
+            )
+        return self._made[key]
 
     def configurations(self) -> dict[Seat, dict[str, str]]:
         """The directives in the configuration file of each server, without secrets."""
@@ -114,14 +106,13 @@ class HostBlueprints:
         return facts_for(self._spec.engine)
 
     @cached_property
-    def _decided(self) -> tuple[tuple[ClusterSpec, EngineInstall], ...]:
+    def _specs(self) -> dict[ServiceManager, ClusterSpec]:
+        """The spec with each service manager that a host may turn out to have."""
         wanted = self._spec.service_manager
         managers = [m for m in ServiceManager if m is not ServiceManager.AUTO]
-        specs = [
-            replace(self._spec, service_manager=m) for m in (managers if wanted is ServiceManager.AUTO else [wanted])
-        ]
-        watched = server_of(self._processes).needs.watchers is not None
-        return tuple((spec, engine_install(spec, self._bundle, watched=watched)) for spec in specs)
+        return {
+            m: replace(self._spec, service_manager=m) for m in (managers if wanted is ServiceManager.AUTO else [wanted])
+        }
 
 
 def engine_install(spec: ClusterSpec, bundle: BundleFacts | None = None, *, watched: bool = False) -> EngineInstall:

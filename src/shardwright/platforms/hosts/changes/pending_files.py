@@ -65,6 +65,8 @@ def awaiting_bus(changes: Sequence[Change], blueprint: Blueprint, state: HostSta
 
     These are the existing files of all servers, and the guard, which asks their peers in the same way.
     """
+    if not changes:
+        return []
     paths = {file.path for file in blueprint.files if _switches_bus(_edit_of(file, blueprint, state))}
     if paths:
         paths.add(blueprint.guard)

@@ -44,6 +44,8 @@ from shardwright.server.host_drift import HostDrift
 from shardwright.spec.model import ClusterSpec, HostSpec, ServiceManager
 
 _ENCODING = threading.Lock()
+_RENDERING = threading.Lock()
+"""Without it, the thread of each host would load the templates, the directives and the bundle for itself."""
 
 
 @dataclass
@@ -266,7 +268,8 @@ class HostAccess:
         batch_limits.check_engine(inspection.spec, *inspection.blueprint_and_state, found)
 
     def _questions(self, host: HostSpec) -> str:
-        return host_questions.look_script(self.blueprints.of(host).values())
+        with _RENDERING:
+            return host_questions.look_script(self.blueprints.of(host).values())
 
     def _keep(self, inspection: HostInspection, state: HostState) -> None:
         blueprint = self.blueprints.fitting(inspection.spec, state)

@@ -7,7 +7,7 @@ from collections.abc import Collection
 from ipaddress import ip_address
 
 from shardwright.errors import ShardwrightError
-from shardwright.model.auth_state import identity_in
+from shardwright.model.auth_state import MEMBER_PREFIX, identity_in
 from shardwright.model.frozen import frozen
 from shardwright.platforms.hosts.blueprint.paths import HostPaths
 from shardwright.platforms.hosts.state.host_questions import script_text
@@ -25,7 +25,7 @@ class MemberLogins:
     Attributes:
         identities: those that their files log in with.
         installed: the ports of those that a deploy has started before.
-        listening: those of their ports on which any program listens.
+        listening: those of their ports on which any program listens. Only read if there are no `identities`.
         has_way_back: whether one can still be given back to the service that it was taken over from.
     """
 
@@ -39,7 +39,9 @@ def read_member_logins(spec: ClusterSpec, host: HostSpec, ports: Collection[int]
     """None if the host does not tell. Whatever needs that host reports why."""
     directory = shlex.quote(str(HostPaths.of(spec).config))
     try:
-        output = shell.read(host, f"set -- {directory}\n{script_text('member_logins.sh')}", seconds=SECONDS)
+        output = shell.read(
+            host, f"set -- {directory} {MEMBER_PREFIX}\n{script_text('member_logins.sh')}", seconds=SECONDS
+        )
     except ShardwrightError:
         return None
     if not output.ok:

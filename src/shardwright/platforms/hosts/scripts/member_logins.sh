@@ -1,9 +1,19 @@
 # shellcheck shell=sh
-# Prints the users that the files in the directory "$1" log in as, the guard's notes there, and all listeners. Changes nothing.
-for file in "$1"/*.conf "$1"/*.login; do
-  [ ! -f "$file" ] || sed -n 's/^masteruser /user /p' "$file" 2>/dev/null || :
-done
-for file in "$1"/*.expected "$1"/*.give-back; do
+# Prints the users that the files in the directory "$1" log in as, and the guard's notes there. Changes nothing.
+# Unless a user has the prefix "$2" and an identity, it also prints all listeners, which the kernel is slow to list.
+directory=$1 prefix=$2
+for file in "$directory"/*.expected "$directory"/*.give-back; do
   [ ! -f "$file" ] || printf 'note %s\n' "${file##*/}"
 done
-cat /proc/net/tcp /proc/net/tcp6 2>/dev/null | awk '$4 == "0A" { print "listener", $2 }'
+set --
+for file in "$directory"/*.conf "$directory"/*.login; do
+  [ ! -f "$file" ] || set -- "$@" "$file"
+done
+awk -v member="^user ${prefix}[^:]*:." 'BEGIN {
+  for (n = 1; n < ARGC; n++) {
+    while ((getline < ARGV[n]) > 0) if (sub(/^masteruser /, "user ")) { print; if ($0 ~ member) identified = 1 }
+    close(ARGV[n])
+  }
+  if (identified) exit
+  while ((getline < "/proc/net/tcp") > 0 || (getline < "/proc/net/tcp6") > 0) if ($4 == "0A") print "listener", $2
+}' "$@"
