@@ -48,6 +48,8 @@ def environment(**more: str) -> dict[str, str]:
 def prepared(checkout: Path) -> str:
     """Compile the checkout, as `common` compiles this one. Returns its name for the table."""
     compileall.compile_dir(checkout / "src", quiet=2)
+    if not (checkout / ".git").exists():  # an export
+        return checkout.name
     commit = run_or_raise("git", "-C", checkout, "rev-parse", "--short", "HEAD").text.strip()
     return f"commit {commit}"
 
@@ -58,7 +60,7 @@ class Shardwright:
     Args:
         directory: for the environment.
         hosts: each gets one server.
-        checkout: another checkout of shardwright to run, with its `.venv`; None for this one.
+        checkout: another checkout of shardwright to run, with its `.venv` if it has one; None for this one.
     """
 
     name, engine, port = "bench", '{product: redis, version: "7.0"}', PORT
@@ -67,7 +69,11 @@ class Shardwright:
         self.hosts = hosts
         self._directory = directory
         self._checkout = checkout or ROOT
-        self._programs = checkout / ".venv" / "bin" if checkout else Path(sys.executable).parent
+        self._programs, self._variables = Path(sys.executable).parent, {"SHARDWRIGHT_PASSWORD": PASSWORD}
+        if checkout and (checkout / ".venv").exists():
+            self._programs = checkout / ".venv" / "bin"
+        elif checkout:
+            self._variables["PYTHONPATH"] = str(checkout / "src")
         directory.mkdir(parents=True, exist_ok=True)
         ssh = {"key": hosts[0].ssh_key, "known_hosts": hosts[0].known_hosts}
         head = SPEC.format(name=self.name, engine=self.engine, shards=len(hosts) // 2, **ssh)
@@ -96,6 +102,10 @@ class Shardwright:
         """``shardwright status``. It fails unless the cluster is healthy."""
         return self._run("shardwright", "status", self._directory)
 
+    def verify(self) -> Ran:
+        """``shardwright verify``, which also inspects the hosts. It fails unless the cluster is healthy."""
+        return self._run("shardwright", "verify", self._directory)
+
     def floor(self) -> Ran:
         """The cost of pyinfra itself: run a command that does nothing on every host."""
         return self._pyinfra(self._directory / "plain.py", "exec", "--", "true")
@@ -111,8 +121,7 @@ class Shardwright:
         return self._run("pyinfra", "-y", *words)
 
     def _run(self, program: str, *words: str | Path) -> Ran:
-        env = environment(SHARDWRIGHT_PASSWORD=PASSWORD)
-        ended = run([self._programs / program, *words], env=env, cwd=self._directory)
+        ended = run([self._programs / program, *words], env=environment(**self._variables), cwd=self._directory)
         if ended.code:
             raise BenchmarkError(f"{program}: exit {ended.code}\n{ended.text[-3000:]}")
         return ended

@@ -1,8 +1,9 @@
-"""Measures what deploys to many hosts cost the control machine: CPU time and peak memory, with the bundled engine.
+"""Measures what deploy, verify and status cost on many hosts: time, and CPU and peak memory of the control machine.
 
     python -m benchmarks.many_hosts --peer ../release      # as root, in the repository, with its virtual environment
 
-It uses a test lab named ``bench``, with one server on each host. Each checkout gets hosts as if newly installed.
+It uses a test lab, with one server of the bundled engine on each host. Each checkout gets hosts as if
+newly installed. With ``--same-hosts``, there is one first deploy, and the checkouts take turns on its cluster.
 """
 
 from __future__ import annotations
@@ -10,7 +11,7 @@ from __future__ import annotations
 import argparse
 import sys
 import tempfile
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 
@@ -19,7 +20,7 @@ from benchmarks.deployers import Bundled, prepared
 from tests.kit.lab import Lab
 
 OURS, FLOOR = "this checkout", "pyinfra exec -- true"
-FIRST, NO_OP = "first run", "nothing to change"
+FIRST, NO_OP, VERIFY, STATUS = "first run", "nothing to change", "verify", "status"
 
 
 @dataclass(frozen=True)
@@ -40,18 +41,24 @@ def main() -> int:
     if reason := Lab.available():
         print(reason, file=sys.stderr)
         return 1
-    lab = Lab("bench")
+    lab = Lab(options.lab)
     rows: list[Row] = []
     with tempfile.TemporaryDirectory(prefix="bench-") as name:
         try:
             peer = prepared(options.peer) if options.peer else None
             ours = Bundled(Path(name) / "ours", lab.fresh(options.hosts))
-            rows += _deploys(OURS, ours, options.repeats)
-            rows += [_row(NO_OP, FLOOR, ours.floor()) for _ in range(options.repeats)]
+            tools = {OURS: ours}
+            if peer and options.same_hosts:
+                tools[peer] = Bundled(Path(name) / "peer", ours.hosts, options.peer)
+            rows.append(_deploy(FIRST, OURS, ours))
+            for _ in range(options.repeats):
+                rows += [*_round(tools), _row(NO_OP, FLOOR, ours.floor())]
             lines = _printed_lines(ours)
-            if peer:
+            if peer and not options.same_hosts:
                 theirs = Bundled(Path(name) / "peer", lab.fresh(options.hosts), options.peer)
-                rows += _deploys(peer, theirs, options.repeats)
+                rows.append(_deploy(FIRST, peer, theirs))
+                for _ in range(options.repeats):
+                    rows += _round({peer: theirs})
         except BenchmarkError as error:
             print(f"ERROR {error}", file=sys.stderr)
             return 1
@@ -69,21 +76,34 @@ def _options() -> argparse.Namespace:
     parser = argparse.ArgumentParser(description=__doc__.splitlines()[0] if __doc__ else None)
     parser.add_argument("--hosts", type=int, default=60, help="an even number, at least 6 (default 60)")
     parser.add_argument("--repeats", type=int, default=3, help="runs that change nothing (default 3)")
-    parser.add_argument("--peer", type=lambda text: Path(text).resolve(), help="another checkout, with its .venv")
+    parser.add_argument(
+        "--peer", type=lambda text: Path(text).resolve(), help="another checkout; without a .venv, it uses ours"
+    )
+    parser.add_argument("--same-hosts", action="store_true", help="the peer uses our cluster, and must not change it")
+    parser.add_argument("--lab", default="bench", help="the name of the test lab (default bench)")
     parser.add_argument("--keep", action="store_true", help="write benchmarks/results and benchmarks/README.md")
     options = parser.parse_args()
     if options.hosts < 6 or options.hosts % 2 or options.repeats < 1:
         parser.error("--hosts must be even and at least 6, and --repeats at least 1")
-    if options.peer and not (options.peer / ".venv" / "bin" / "pyinfra").exists():
-        parser.error(f"{options.peer} has no .venv/bin/pyinfra; run scripts/test --quick there")
+    if options.peer and not (options.peer / "src" / "shardwright").is_dir():
+        parser.error(f"{options.peer} is no checkout of shardwright")
     return options
 
 
-def _deploys(name: str, tool: Bundled, repeats: int) -> Iterator[Row]:
-    for case in (FIRST, *[NO_OP] * repeats):
-        ended = tool.deploy()
-        tool.check(ended, changed=case == FIRST)
-        yield _row(case, name, ended)
+def _deploy(case: str, name: str, tool: Bundled) -> Row:
+    ended = tool.deploy()
+    tool.check(ended, changed=case == FIRST)
+    return _row(case, name, ended)
+
+
+def _round(tools: Mapping[str, Bundled]) -> Iterator[Row]:
+    """Each command that changes nothing, by each of the checkouts."""
+    for name, tool in tools.items():
+        yield _deploy(NO_OP, name, tool)
+    for name, tool in tools.items():
+        yield _row(VERIFY, name, tool.verify())
+    for name, tool in tools.items():
+        yield _row(STATUS, name, tool.status())
 
 
 def _printed_lines(tool: Bundled) -> int:
@@ -107,7 +127,7 @@ def report(rows: Sequence[Row], hosts: int, printed_lines: int) -> str:
         return Spread.of(getattr(row, field) for row in rows if (row.case, row.tool) == (case, tool))
 
     lines = []
-    for case in (FIRST, NO_OP):
+    for case in (FIRST, NO_OP, VERIFY, STATUS):
         for tool in dict.fromkeys(row.tool for row in rows if row.case == case):
             wall, cpu, memory = (spread(field, case, tool) for field in ("wall", "cpu", "memory"))
             ratios = [spread(field, case, OURS).median / spread(field, case, tool).median for field in ("cpu", "wall")]
