@@ -74,6 +74,7 @@ def pytest_sessionstart() -> None:
 def pytest_addoption(parser: pytest.Parser) -> None:
     """Lets a run have the tests that take too long for every run, and only a part of its tests."""
     parser.addoption("--long", action="store_true", help="also run the tests marked `long`")
+    parser.addoption("--quick", action="store_true", help="leave out the tests that take a second or more")
     parser.addoption("--part", type=parse_part, metavar="K/N", help="run part K of N parts of about equal time")
     parser.addoption("--since", metavar="COMMIT", help="run only the tests that have not passed since this commit")
     parser.addoption("--list-files", type=Path, metavar="FOLDER", help="write there which files each section needs")
@@ -105,6 +106,9 @@ def choose(config: pytest.Config, items: list[pytest.Item]) -> None:
         for item in items
         if config.getoption("--long") or not item.get_closest_marker("long")
     }
+    if config.getoption("--quick"):
+        kept = {item.nodeid for item in items if item.get_closest_marker("quick")}
+        seconds = {test: duration for test, duration in seconds.items() if duration < 1 or test in kept}
     if part := config.getoption("--part"):
         share = share_of(part, seconds)
         seconds = {test: duration for test, duration in seconds.items() if test in share}

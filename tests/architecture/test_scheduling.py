@@ -74,7 +74,7 @@ def project(tmp_path: Path) -> Path:
         (tmp_path / "tests" / name).write_text(text)
     (tmp_path / "tests/durations.json").write_text(json.dumps(SECONDS))
     (tmp_path / "pytest.ini").write_text(
-        "[pytest]\npythonpath = .\ntestpaths = tests\nmarkers =\n  long\n  independent\n  sampled\n  lab\n"
+        "[pytest]\npythonpath = .\ntestpaths = tests\nmarkers =\n  long\n  independent\n  sampled\n  lab\n  quick\n"
     )
     (tmp_path / ".gitignore").write_text("build\n__pycache__\n")
     return tmp_path
@@ -183,3 +183,10 @@ def test_the_list_of_a_section_has_each_file_with_its_marker(project: Path) -> N
     output_of(project, "--collect-only", f"--list-files={project}")
     assert (project / "lab.files").read_text() == "tests/test_enumeration.py\n"
     assert (project / "engine.files").read_text() == ""
+
+
+def test_a_quick_run_has_only_short_tests_and_those_with_its_marker(project: Path) -> None:
+    short = "def test_short():\n    pass\n"
+    (project / "tests/test_short.py").write_text(short)
+    (project / "tests/test_real.py").write_text(f"import pytest\n\n@pytest.mark.lab\n@pytest.mark.quick\n{short}")
+    assert passed(project, "--quick") == ["tests/test_real.py::test_short", "tests/test_short.py::test_short"]
