@@ -24,7 +24,7 @@ import signal
 import sys
 import tempfile
 import time
-from collections import defaultdict
+from collections import Counter, defaultdict
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import chdir, suppress
 from dataclasses import dataclass
@@ -221,6 +221,18 @@ def trace(items: Sequence[pytest.Item], modules: Sequence[Path]) -> list[Trace] 
     return [Trace(test, seconds[test], dict(lines[test])) for test in seconds if test in lines]
 
 
+def in_turns(traces: Sequence[Trace]) -> list[Trace]:
+    """Cheapest first, but one case of each test function before any second one: a long table would use up the budget."""
+    cases = Counter[str]()
+    turn = {}
+    cheapest_first = sorted(traces, key=lambda one: one.seconds)
+    for one in cheapest_first:
+        function = one.test.partition("[")[0]
+        turn[one.test] = cases[function]
+        cases[function] += 1
+    return sorted(cheapest_first, key=lambda one: turn[one.test])
+
+
 @dataclass
 class Judge:
     """A plugin that takes the place of pytest's loop over the tests."""
@@ -239,7 +251,7 @@ class Judge:
         items = {item.nodeid: item for item in session.items}
         killed = 0
         try:
-            traces = sorted(self._baseline(session.items), key=lambda one: one.seconds)
+            traces = self._baseline(session.items)
             for number, mutant in enumerate(self.mutants, 1):
                 is_killed, reason = self._judge(mutant, traces, items)
                 place = f"{mutant.path}:{mutant.lines.start}"
@@ -286,7 +298,7 @@ class Judge:
         if not covering:
             return False, "no test covers it"
         tests, seconds = [], 0.0
-        for one in covering:
+        for one in in_turns(covering):
             if seconds > self.budget:
                 break
             tests.append(items[one.test])
@@ -309,7 +321,7 @@ class Judge:
         until_failure = tests[: passed.value + 1]
         killer = until_failure[-1].nodeid
         if not in_fork(partial(run, mutant.path.read_text(), until_failure)):
-            raise NoVerdictError(f"{killer}, or a cheaper test before it, fails without a mutant")
+            raise NoVerdictError(f"{killer}, or a test before it, fails without a mutant")
         return True, killer if result is False else f"{killer} did not end"
 
 
