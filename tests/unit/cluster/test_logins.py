@@ -48,6 +48,26 @@ def test_the_passwords_that_a_server_accepts_are_found(words: list[str], takes: 
     assert found == AuthState(frozenset(takes), unnamed, replicates=True, user="default", kept=False)
 
 
+@pytest.mark.parametrize(
+    ("user", "password", "replicates", "uses_previous", "kept"),
+    [
+        ("", NEW, True, False, True),
+        ("", OLD, False, True, False),
+        ("default", OLD, False, True, False),
+        ("app", OLD, False, False, False),
+        ("", OTHER, False, False, False),
+        ("", "", False, False, False),
+    ],
+)
+def test_the_password_that_a_server_uses_is_recognized(
+    user: str, password: str, replicates: bool, uses_previous: bool, kept: bool
+) -> None:
+    found = standing(replies(f"#{sha(NEW)}", require=password, auth=password, user=user), SECURITY)
+    assert found.replicates is replicates
+    assert found.uses_previous is uses_previous
+    assert found.kept is kept
+
+
 @pytest.mark.parametrize("answer", [[], [ReplyError("NOPERM no")] * 5, [[b"user app on nopass"], [], [], [], []]])
 def test_a_server_that_does_not_tell_is_said(answer: list[Reply]) -> None:
     with pytest.raises(ObservationError) as caught:

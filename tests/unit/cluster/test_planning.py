@@ -9,7 +9,7 @@ from tests.unit.cluster.captured import VERSIONS, changed, nodes, observation, t
 
 from shardwright.errors import ObservationError, PlanError
 from shardwright.model.endpoint import NodeId
-from shardwright.model.plan import Failover, ForceFullResync, Forget, Plan, Replicate
+from shardwright.model.plan import Failover, ForceFullResync, Forget, Plan, Replicate, Reset, Restart, Until
 from shardwright.model.seat import Seat
 from shardwright.model.slot_steps import CloseSlot, FinishSlot, MigrateSlots
 from shardwright.model.slots import SlotSet
@@ -17,10 +17,16 @@ from shardwright.model.wire import Silence
 from shardwright.modes.cluster.merge_views import merge_views
 from shardwright.modes.cluster.observation import Health, Observation, PeerView, Role
 from shardwright.modes.cluster.plan import plan, require_consent, still_settling
+from shardwright.modes.cluster.plan.reset import reset_phase
+from shardwright.modes.cluster.plan.rolling_restart import restart_spares_phases
+from shardwright.modes.cluster.plan.target_memory import eviction_hazards, higher_limit_phase
+from shardwright.modes.cluster.state import ClusterState
 from shardwright.modes.cluster.topology import Shard, Topology
+from shardwright.server.load import ServerLoad
 
 VERSION = VERSIONS[-1]
 GHOST = NodeId("e" * 40)
+MIB = 2**20
 
 
 def seen() -> Observation:
@@ -351,3 +357,216 @@ def test_a_primary_in_a_resync_loop_gets_its_buffer_before_any_wait_for_its_repl
     assert {step.node for phase in later for step in phase.steps} == {*wanted.nodes} - {at(0)}
     raised = changed(looping, at(0), settings={**looping.views[at(0)].settings, "repl-backlog-size": "268435456"})
     assert planned(raised, wanted).phases == tuple(later)
+
+
+def alone(index: int, **fields: object) -> Observation:
+    """A node that has lost its nodes.conf: it has a new ID, and knows no other node."""
+    observed = seen()
+    view = observed.views[at(index)]
+    myself = replace(view.myself, id=GHOST, role=Role.PRIMARY, primary_id=None)
+    return changed(
+        Observation({**observed.views, at(index): replace(view, myself=myself)}, {}),
+        at(index),
+        id=GHOST,
+        peers=(),
+        **fields,
+    )
+
+
+def cloned(**fields: object) -> Observation:
+    observed = seen()
+    return Observation({**observed.views, at(4): replace(observed.views[at(3)], seat=at(4), **fields)}, {})
+
+
+def split() -> Observation:
+    """The first shard and the two others know nothing of each other. All have keys."""
+    first = {id_of(at(0)), id_of(at(3))}
+    views = {}
+    for seat, view in seen().views.items():
+        peers = tuple(peer for peer in view.peers if (peer.id in first) == (view.id in first))
+        views[seat] = replace(view, peers=peers, keys=10)
+    return Observation(views, {})
+
+
+def claimed_twice() -> Observation:
+    """The last replica has left, and claims a slot of the first primary."""
+    observed, gone = alone(5, slots=SlotSet.of(5), keys=7), id_of(at(5))
+    views = {e: replace(v, peers=tuple(p for p in v.peers if p.id != gone)) for e, v in observed.views.items()}
+    return Observation(views, {})
+
+
+def owner_gone() -> Observation:
+    """The first primary has failed at another address, and an empty server is at its seat. Its replica has the keys."""
+    observed, gone = alone(0, slots=SlotSet(), keys=0), id_of(at(0))
+    for seat, view in observed.views.items():
+        peers = (replace(p, health=Health.FAILED, address="192.0.2.9") if p.id == gone else p for p in view.peers)
+        observed = changed(observed, seat, peers=tuple(peers))
+    return changed(observed, at(3), keys=7)
+
+
+def owner_empty() -> Observation:
+    """The guard holds the first primary, which has started without data. Its replica waits to copy it."""
+    observed = changed(seen(), at(0), keys=0, settings={"repl-diskless-sync-delay": "2147483647"})
+    return changed(observed, at(3), keys=7, primary_link_up=False)
+
+
+@pytest.mark.parametrize(
+    ("observed", "code", "words", "remedy"),
+    [
+        (cloned, "duplicate-node-id", f"{at(3)} and {at(4)} are the same server", "its own address or port"),
+        (lambda: cloned(port=1), "duplicate-node-id", "one of them is a clone", "stop the clone"),
+        (owner_gone, "slot-owner-missing", f"{id_of(at(0))[:8]} at 192.0.2.9:", "start that node again"),
+        (owner_gone, "slot-owner-missing", f"replaced by its replica {at(3)} (7 keys)", "lost for good"),
+        (owner_empty, "slot-owner-missing", f"has 0 keys now; its replica {at(3)} has 7 keys,", "deploy"),
+        (split, "two-clusters", "form 2 clusters that hold data", "keep one"),
+        (split, "two-clusters", ": 40 keys in all copies", "CLUSTER RESET HARD"),
+        (claimed_twice, "slots-claimed-twice", "1 slots (5) are claimed by more than one", "DELSLOTSRANGE"),
+        (claimed_twice, "slots-claimed-twice", f"{at(5)} (7 keys)", f"; {at(5)} knows no other node"),
+    ],
+)
+def test_no_plan_joins_what_would_lose_keys(observed, code: str, words: str, remedy: str) -> None:
+    with pytest.raises(PlanError) as raised:
+        planned(observed())
+    assert raised.value.code == code
+    assert words in raised.value.message
+    assert remedy in raised.value.hint
+
+
+@pytest.mark.parametrize(("keys", "hazards"), [(0, []), (7, ["resets-nonempty-node"])])
+def test_a_lone_node_with_keys_is_reset_only_with_consent(keys: int, hazards: list[str]) -> None:
+    made = planned(alone(5, keys=keys))
+    assert [hazard.code for hazard in made.hazards] == hazards
+    assert all(hazard.subject == str(at(5)) for hazard in made.hazards)
+    assert all(f"{at(5)} holds 7 keys and knows no other node:" in hazard.harm for hazard in made.hazards)
+    assert [step for step in made.steps if isinstance(step, Reset)] == [Reset(at(5), 7)] * len(hazards)
+
+
+def test_members_do_not_change_while_a_node_cannot_save_that() -> None:
+    failing = changed(seen(), at(2), failing=("its last snapshot failed",))
+    assert planned(failing).empty
+    with pytest.raises(PlanError) as raised:
+        planned(failing, regrouped((0, 4), (1, 3)))
+    assert raised.value.code == "persistence-failing"
+    assert raised.value.message.splitlines()[1:] == [f"- {at(2)}: its last snapshot failed"]
+    assert raised.value.hint
+
+
+def with_differing_replica(min_replicas: int, free: int) -> ClusterState:
+    observed = changed(seen(), at(0), memory_used=2**30, settings={"min-replicas-to-write": str(min_replicas)})
+    return replace(merge_views(observed), differing={at(3): "it has other keys"}, memory={at(0): free})
+
+
+@pytest.mark.parametrize(("min_replicas", "free"), [(0, 0), (1, 2**30)])
+def test_a_differing_replica_is_reset_only_with_consent(min_replicas: int, free: int) -> None:
+    phase, hazards = reset_phase(topology(VERSION), with_differing_replica(min_replicas, free))
+    assert phase.steps == (Reset(at(3), 0),)
+    pauses = [("pauses-writes", str(at(0)))] * min_replicas
+    assert [(hazard.code, hazard.subject) for hazard in hazards] == [("recopies-replica", str(at(3))), *pauses]
+    assert hazards[0].harm.startswith("it has other keys. ")
+    assert hazards[0].harm.endswith(f"{at(0)} has no replica")
+
+
+def test_no_full_sync_is_planned_that_could_get_the_primary_killed() -> None:
+    with pytest.raises(PlanError) as raised:
+        reset_phase(topology(VERSION), with_differing_replica(0, free=2**20))
+    assert raised.value.code == "sync-lacks-memory"
+    assert raised.value.message.startswith(f"{at(0)} holds 1,024 MiB, and 1 MiB are available")
+
+
+def test_the_keys_that_a_setting_evicts_are_added_up_over_the_primaries() -> None:
+    observed = seen()
+    for seat, view in observed.views.items():
+        load = replace(view.load, databases={0: 1_000}, memory=50 * 2**20, dataset=40 * 2**20)
+        settings = {**view.settings, "maxmemory": "0", "maxmemory-policy": "allkeys-lru"}
+        observed = changed(observed, seat, load=load, settings=settings)
+    (hazard,) = planned(observed, replace(topology(VERSION), settings=(("maxmemory", "40mb"),))).hazards
+    assert hazard.code == "evicts-keys"
+    assert set(hazard.subject.split(", ")) == {str(at(n)) for n in range(3)}
+    assert "750 keys" in hazard.harm
+    assert "30.0 MiB" in hazard.harm
+
+
+def filled(maxmemory: int, policy: str, expiring: int = 0) -> ClusterState:
+    """Each server has 1,000 keys in 40 MiB, and 2 MiB of overhead. Only the second primary has a limit, in MiB."""
+    observed = seen()
+    for seat in observed.views:
+        load = ServerLoad(memory=42 * MIB, overhead=2 * MIB, uncounted=MIB, expiring=expiring)
+        settings = {"maxmemory": str(maxmemory * MIB if seat == at(1) else 0), "maxmemory-policy": policy}
+        observed = changed(observed, seat, keys=1_000, memory_used=43 * MIB, load=load, settings=settings)
+    return merge_views(observed)
+
+
+def harm_of_a_move(state: ClusterState, wanted: Topology) -> str:
+    """The second primary gets half of the slots of the first, and so holds 62 MiB."""
+    moves = [(at(0), at(1), SlotSet.of(*list(state.nodes[at(0)].slots)[::2]))]
+    try:
+        hazards = [*eviction_hazards(moves, wanted, state)]
+    except PlanError as error:
+        return f"{error.code}: {error.message}; {error.hint}"
+    assert all((seat, hazard.subject) == (at(1), str(at(1))) for seat, hazard in hazards)
+    return "".join(f"{hazard.code}: {hazard.harm}" for _, hazard in hazards)
+
+
+@pytest.mark.parametrize(
+    ("maxmemory", "policy", "expiring", "code", "words"),
+    [
+        (0, "noeviction", 0, "", ""),
+        (78, "noeviction", 0, "", ""),
+        (77, "noeviction", 0, "target-lacks-memory", f"{at(1)} would hold about 62 MiB after the move"),
+        (70, "noeviction", 0, "target-lacks-memory", "80% of its maxmemory are 56 MiB; raise maxmemory"),
+        (70, "noeviction", 0, "target-lacks-memory", "to at least 82mb"),
+        (62, "allkeys-lru", 0, "", ""),
+        (52, "allkeys-lru", 0, "evicts-keys", "62.0 MiB after the move, and its maxmemory is 52.0 MiB"),
+        (52, "volatile-lru", 500, "evicts-keys", "it evicts about 250 keys"),
+        (52, "volatile-lru", 100, "target-lacks-memory", "about 56 MiB after the move that it can't evict"),
+    ],
+)
+def test_the_keys_of_a_move_must_fit(maxmemory: int, policy: str, expiring: int, code: str, words: str) -> None:
+    harm = harm_of_a_move(filled(maxmemory, policy, expiring), topology(VERSION))
+    assert harm.partition(":")[0] == code
+    assert words in harm
+
+
+@pytest.mark.parametrize(("maxmemory", "is_set_first"), [("200mb", True), ("0", True), ("10mb", False)])
+def test_only_a_higher_limit_is_set_before_a_move(maxmemory: str, is_set_first: bool) -> None:
+    state, wanted = filled(70, "noeviction"), replace(topology(VERSION), settings=(("maxmemory", maxmemory),))
+    phase = higher_limit_phase(wanted, state)
+    assert (harm_of_a_move(state, wanted) == "") is is_set_first
+    if is_set_first:
+        assert [str(step) for step in phase.steps] == [f"set maxmemory {maxmemory} on {at(1)}"]
+        assert phase.until is Until.CONFIGURED
+    else:
+        assert phase is None
+
+
+@pytest.mark.parametrize(
+    ("min_replicas", "outdated", "shards", "times"),
+    [(0, (0, 3), "", ""), (1, (3,), "shard-1", "1 time"), (1, (0, 3, 4), "shard-1, shard-2", "3 times")],
+)
+def test_a_restart_that_stops_writes_needs_consent(
+    min_replicas: int, outdated: tuple[int, ...], shards: str, times: str
+) -> None:
+    state = replace(merge_views(seen()), outdated={at(n): ("new binary",) for n in outdated})
+    wanted = replace(topology(VERSION), settings=(("min-replicas-to-write", str(min_replicas)),))
+    hazards = plan(wanted, state).hazards
+    assert [(hazard.code, hazard.subject) for hazard in hazards] == [("pauses-writes", shards)] * min_replicas
+    for hazard in hazards:
+        assert "each refuses writes (NOREPLICAS)" in hazard.harm
+        assert hazard.harm.endswith(f", {times} in all")
+        assert "restart=no" in hazard.way_out
+
+
+def test_only_outdated_spares_that_a_deploy_has_started_are_restarted() -> None:
+    outdated = {at(n): ("new binary", "new port") for n in (0, 3, 4)}
+    state = replace(merge_views(seen()), outdated=outdated, unmanaged=frozenset({at(4)}))
+    (phase,) = restart_spares_phases(topology(VERSION), state, [at(3), at(4), at(5)])
+    assert phase.steps == (Restart(at(3), "new binary; new port"),)
+    assert phase.until is Until.RESTARTED
+
+
+def test_no_slot_without_an_owner_is_given_to_one_of_two_that_have_its_keys() -> None:
+    observed = changed(seen(), at(0), slots=seen().views[at(0)].myself.slots - SlotSet.of(5), stray={5: 1}, keys=1)
+    with pytest.raises(PlanError) as raised:
+        planned(changed(observed, at(1), stray={5: 1}, keys=1))
+    assert raised.value.code == "stray-keys"
+    assert f"both {at(0)} and {at(1)} hold keys" in raised.value.message

@@ -16,6 +16,7 @@ from shardwright.members.settings.restart_needs import (
     settings_to_read,
 )
 from shardwright.model.start_state import StartState
+from shardwright.modes.cluster.announcements import new_announcements
 from shardwright.modes.cluster.observation import NodeView
 from shardwright.modes.cluster.state import ClusterState
 from shardwright.modes.cluster.topology import Topology
@@ -105,3 +106,25 @@ def test_a_server_is_asked_only_where_its_file_differs(state: ClusterState) -> N
     one, other = list(state.nodes)[:2]
     starts = {one: StartState(1, rewritten=True, lines={"b": "1", "a": "2"}), other: StartState(2, lines={"a": "2"})}
     assert settings_to_read(starts) == {one: ("a", "b")}
+
+
+@pytest.mark.parametrize(
+    ("directive", "value", "is_new"),
+    [
+        ("cluster-announce-ip", "192.0.2.1", False),
+        ("cluster-announce-ip", "192.0.2.2", True),
+        ("cluster-announce-hostname", "a.example", False),
+        ("cluster-announce-hostname", "192.0.2.1", True),
+        ("cluster-announce-hostname", "", False),
+        ("cluster-announce-client-port", "30001", False),
+        ("cluster-announce-client-tls-port", "30002", True),
+    ],
+)
+def test_only_what_a_server_does_not_announce_yet_is_set(
+    view: NodeView, directive: str, value: str, is_new: bool
+) -> None:
+    view = replace(view, myself=replace(view.myself, address="192.0.2.1", hostname="a.example", outer_port=30001))
+    start = StartState(100, rewritten=True, lines={directive: value})
+    assert new_announcements(view, start) == ({directive: value} if is_new else {})
+    assert new_announcements(view, replace(start, rewritten=False)) == {}
+    assert new_announcements(view, replace(start, pid=99)) == {}

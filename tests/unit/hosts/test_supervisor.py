@@ -11,13 +11,13 @@ from tests.kit.loopback.host_changes import carried_out, change, sh
 
 import shardwright
 from shardwright.platforms.hosts.blueprint.model import Blueprint, File
-from shardwright.platforms.hosts.changes.actions import RestartInstances
+from shardwright.platforms.hosts.changes.actions import ReloadManager, RestartInstances, TryModules
 from shardwright.platforms.hosts.changes.plan import awaits_program
-from shardwright.platforms.hosts.changes.restarts import start_states
+from shardwright.platforms.hosts.changes.restarts import instances_at, restart_changes, start_states
 from shardwright.platforms.hosts.changes.service_commands import restart_calls
 from shardwright.platforms.hosts.state.model import HostState
 from shardwright.platforms.hosts.state.parse import parse
-from shardwright.spec.model import ServiceManager
+from shardwright.spec.model import Module, ServiceManager
 
 __all__ = ["sh"]
 
@@ -43,12 +43,69 @@ def test_how_a_server_was_started_is_in_the_look(blueprint: Blueprint, running: 
     assert not {"requirepass", "masterauth"} & seen.lines.keys()
 
 
+@pytest.mark.parametrize(
+    ("facts", "reason"),
+    [
+        ({"replaced_modules": (("h1:6379", "/opt/a.so"),)}, "its module /opt/a.so was replaced"),
+        ({"replaced_modules": (("h1:6380", "/opt/a.so"),)}, ""),
+        ({"directives": (("h1:6379", ("port", "maxclients", "a.limit")),)}, "a.limit returns to its default"),
+        ({"directives": (("h1:6380", ("a.limit",)),)}, ""),
+    ],
+)
+def test_only_the_server_whose_module_changed_restarts(
+    blueprint: Blueprint, running: HostState, facts: dict, reason: str
+) -> None:
+    (start,) = start_states(blueprint, replace(running, **facts)).values()
+    assert start.reason == reason
+
+
+@pytest.mark.parametrize(
+    ("aof_lost", "suffix", "loss"),
+    [
+        ((), "", ""),
+        (("h1:6380",), "", ""),
+        (("h1:6379",), "", "its append-only file is gone"),
+        ((), " (deleted)", "was deleted"),
+    ],
+)
+def test_a_server_that_would_come_back_without_its_files_is_known(
+    blueprint: Blueprint, running: HostState, aof_lost: tuple[str, ...], suffix: str, loss: str
+) -> None:
+    server = running.processes[0]
+    neighbour = replace(server, pid=server.pid + 1, directory="/srv/other (deleted)")
+    processes = (replace(server, directory=server.directory + suffix), neighbour)
+    (start,) = start_states(blueprint, replace(running, aof_lost=aof_lost, processes=processes)).values()
+    assert loss in start.storage_loss
+    assert bool(start.storage_loss) is bool(loss)
+
+
 def test_a_plan_names_the_servers_that_restart_for_another_program(blueprint: Blueprint, running: HostState) -> None:
     same = replace(running, server=running.processes[0].binary)
     assert awaits_program(blueprint, same) == ()
     assert awaits_program(blueprint, replace(same, server="/usr/bin/valkey-check-rdb")) == ("h1:6379",)
     to_come = replace(blueprint, engine=replace(blueprint.engine, versions=">=99"))
     assert awaits_program(to_come, same) == ("h1:6379",)
+
+
+def test_a_restart_writes_only_the_servers_own_file_first(blueprint: Blueprint, running: HostState) -> None:
+    (server,) = blueprint.instances
+    assert instances_at(blueprint, []) == ()
+    assert instances_at(blueprint, [server.spoken_to]) == (server,)
+    edited = replace(blueprint, files=tuple(replace(f, content=f"{f.content}# new\n") for f in blueprint.files))
+    written, restart = restart_changes(edited, running, [server])
+    assert written.action.path == server.config
+    assert written.action.content.endswith("# new\n")
+    assert restart.action == RestartInstances((server,))
+
+
+def test_modules_are_tried_and_allowed_before_a_restart(blueprint: Blueprint, running: HostState) -> None:
+    files = tuple(replace(file, content=f"{file.content}# new\n") for file in blueprint.files)
+    edited = replace(blueprint, files=files, modules=(Module("/opt/a.so", "/opt/a.so"),))
+    trial, unit, reload, config, _ = restart_changes(edited, running, blueprint.instances)
+    assert isinstance(trial.action, TryModules)
+    assert unit.action.path == "/etc/systemd/system/shardwright-captured@.service"
+    assert reload.action == ReloadManager()
+    assert config.action.path == blueprint.instances[0].config
 
 
 def test_a_look_tells_binaries_versions_memory_and_names() -> None:

@@ -117,8 +117,19 @@ def test_a_consent_covers_only_its_own_shard() -> None:
         assert [loss.slots for loss in watch.losses()] == lost
 
 
-def test_keys_that_are_deleted_while_their_slots_move_are_no_loss() -> None:
-    watch = watched(WHOLE)
-    watch.moved(LOW)
+@pytest.mark.parametrize(
+    ("looks", "moved", "lost"), [([WHOLE], LOW, []), ([WHOLE], HIGH, [LOW]), ([WHOLE, EMPTIED], LOW, [LOW])]
+)
+def test_keys_that_are_deleted_while_their_slots_move_are_no_loss(looks, moved, lost) -> None:
+    watch = watched(*looks)
+    watch.moved(moved)
     watch.see([primary("c1", "other", 10)])
+    assert [loss.slots for loss in watch.losses()] == lost
+
+
+def test_the_keys_of_an_outdated_replica_are_no_loss() -> None:
+    watch = KeyWatch()
+    watch.outdated([Seat("b", "b")])
+    watch.see([unlinked("b1", "h", 1_000)])
+    watch.see(EMPTIED)
     assert watch.losses() == ()

@@ -132,3 +132,27 @@ def test_the_price_offers_a_backlog_that_would_save_a_full_copy() -> None:
     (advice,) = price(plan(wanted(), state), state).advice
     assert advice.startswith("1 restarted replica will need a full sync: up to 20.0 MiB are written in a second")
     assert "first set repl-backlog-size to" in advice
+
+
+@pytest.mark.parametrize(("min_replicas", "pauses"), [(1, False), (2, True)])
+def test_a_restart_that_stops_writes_needs_consent(min_replicas: int, pauses: bool) -> None:
+    topology = wanted(f"sentinel: {{primary_name: cache}}\nsettings: {{min-replicas-to-write: {min_replicas}}}")
+    hazards = plan(topology, but(formed(), outdated={B: OLD, C: OLD})).hazards
+    assert [(hazard.code, hazard.subject) for hazard in hazards] == [("pauses-writes", "cache")] * pauses
+    assert all(hazard.harm.endswith(", 2 times in all") for hazard in hazards)
+
+
+def test_a_primary_that_no_sentinel_watches_is_taken_over_in_its_role() -> None:
+    sentinels = dict.fromkeys(SENTINELS, watching(None))
+    made = plan(wanted(), but(formed(), sentinels=sentinels, outdated={A: OLD}, unmanaged=frozenset({A})))
+    assert not any(isinstance(step, Failover) for step in made.steps)
+    assert [(step.node, step.takes_over) for step in made.steps if isinstance(step, Restart)] == [(A, True)]
+    hazards = {hazard.code: hazard for hazard in made.hazards}
+    assert hazards.keys() == {"restarts-without-replica", "take-over"}
+    assert {hazard.subject for hazard in made.hazards} == {A.name}
+    assert "serves no client" in hazards["restarts-without-replica"].harm
+
+
+def test_the_primary_hands_over_to_the_server_that_the_user_chose() -> None:
+    made = plan(replace(wanted(), asked_primary=C), formed())
+    assert [(step.primary, step.node) for step in made.steps if isinstance(step, Failover)] == [(A, C)]

@@ -121,10 +121,21 @@ def test_keys_are_named_beside_clients_if_they_hold_the_most(keys, names_keys):
     assert ("add shards" in finding.hint) == names_keys
 
 
-def test_a_replica_that_is_linked_but_late_stops_writes():
-    load = server({"slave0": "state=online,lag=30", "min_slaves_good_slaves": 0}).load
-    primary = SimpleNamespace(load=load, settings={"min-replicas-to-write": "1"})
-    assert [finding.code for finding in primary_findings({SEAT: primary})] == ["writes-refused"]
+@pytest.mark.parametrize(
+    ("fields", "needed", "words"),
+    [
+        ({}, 0, None),
+        ({}, 1, "it has 0 replicas, and needs 1"),
+        ({"slave0": "state=online,lag=0", "min_slaves_good_slaves": 1}, 1, None),
+        ({"slave0": "state=online,lag=30", "min_slaves_good_slaves": 0}, 1, "0 of its replicas answer in time"),
+    ],
+)
+def test_a_replica_that_is_missing_or_late_stops_writes(fields, needed, words):
+    primary = SimpleNamespace(load=server(fields).load, settings={"min-replicas-to-write": str(needed)})
+    findings = list(primary_findings({SEAT: primary}))
+    wanted = [("writes-refused", Severity.ERROR, SEAT.name)] if words else []
+    assert [(finding.code, finding.severity, finding.subject) for finding in findings] == wanted
+    assert all(words in finding.message for finding in findings)
 
 
 def test_the_name_of_a_client_is_cut_and_controls_no_terminal():

@@ -37,6 +37,7 @@ TRAITS = {
     "crashed": {"crashed": True},
     "waits": {"crashed": True, "waiting": "a replica is silent"},
     "silent": {"unknown": "no answer"},
+    "reached": {"running": True},
     "off": {"unknown": "fenced", "fenced": True},
     "unmounted": {"unknown": "not mounted", "pending": True},
     "late": {"unknown": "FailedScheduling", "late": True},
@@ -73,6 +74,7 @@ USUAL = {
     "a replica that lagged needs consent": Row("empty, old runs lagged", **ASKS),
     "and leads with it": Row("empty, old runs lagged", "discards-writes", does="| promote b"),
     "a silent primary may still be reached": Row("silent, new runs heard"),
+    "one that others reach keeps its role": Row("silent reached, new runs linked", "discards-writes"),
     "with consent, it is replaced": Row("silent, new runs heard", "discards-writes", does="epochs, promote b |"),
     "a fenced one needs neither consent nor epochs": Row("off, new runs heard", does="promote b |"),
     "a guard that waits in vain is told": Row("new waits, old", does="tell a |"),
@@ -213,6 +215,21 @@ def test_after_an_obstacle_it_does_not():
     plan = plan_of(Row("off, new runs heard", "", DEAD_HOST), shard_of("silent, empty, new runs"))
     assert in_words(plan) == "promote b |"
     assert "to promote c:" in plan.refusal.error.hint
+
+
+@pytest.mark.parametrize(
+    ("members", "given", "does"),
+    [
+        ("old, new", "", "aside a a | promote b, promote b"),
+        (
+            "rolled-back runs, new, old runs linked",
+            "choose-b discards-writes",
+            "aside c c, aside a a | promote b, promote b",
+        ),
+    ],
+)
+def test_two_shards_recover_in_the_same_phases(members, given, does):
+    assert in_words(plan_of(Row(members, given), shard_of(members))) == does
 
 
 def test_a_refusal_says_which_backups_would_help():

@@ -72,6 +72,31 @@ def test_a_harmful_setting_is_counted_and_a_larger_value_is_harmless(
     assert not harms(roomy)
 
 
+@pytest.mark.parametrize(
+    ("changed", "now", "does", "why"),
+    [
+        ({"maxmemory": "40mb"}, {}, "writes are refused (OOM)", "uses 50.0 MiB"),
+        ({"maxmemory": "40mb"}, {"maxmemory-policy": "allkeys-lru"}, "about 250 keys (10485760) are", "uses 50.0 MiB"),
+        ({"cluster-databases": "3"}, {}, "100 keys are in databases", "holds keys in db3"),
+        ({"min-replicas-to-write": "2"}, {}, "primaries with fewer replicas", "has 1 online"),
+        ({"maxclients": "119"}, {}, "1 clients too many", "has 120 connections"),
+        ({"timeout": "600"}, {}, "2 idle clients", "has 2 that idle for up to 15 min"),
+        ({"client-output-buffer-limit": "pubsub 3mb 0 0"}, {}, "1 clients of the class pubsub", "up to 4.0 MiB"),
+        ({"client-query-buffer-limit": "1mb"}, {}, "clients above client-query-buffer-limit", "buffers of 2.0 MiB"),
+        ({"appendfsync": "no"}, {}, "a crash may cost the writes of 30", "holds 1,000 keys"),
+        ({"appendonly": "no"}, {"save": ""}, "a crash may cost everything", "holds 1,000 keys"),
+    ],
+)
+def test_a_consent_is_asked_with_the_figures_of_the_server(
+    changed: dict[str, str], now: dict[str, str], does: str, why: str
+) -> None:
+    (harm,) = new_harms(LOAD, table("valkey", Version.parse("9.1.2")), NOW | now, changed)
+    ((name, value),) = changed.items()
+    assert harm.change == f"{name} {value}"
+    assert harm.does.format(count=harm.count, size=harm.size).startswith(does)
+    assert why in harm.why
+
+
 def test_what_a_server_suffers_already_is_no_new_harm() -> None:
     assert not harms({"maxmemory": "45mb"}, maxmemory=str(40 * MB))
     assert harms({"maxmemory": "30mb"}, maxmemory=str(40 * MB)) == {"refuses-writes": 0}
@@ -112,6 +137,7 @@ def test_an_empty_server_and_a_replica_lose_nothing() -> None:
     empty = replace(LOAD, databases={}, expiring=0)
     assert not harms({"appendonly": "no", "cluster-databases": "1"}, empty)
     assert not harms({"maxmemory": "40mb", "min-replicas-to-write": "2"}, replace(LOAD, replicas=None))
+    assert harms({"maxmemory": "40mb"}, replace(LOAD, replicas=None), replica_ignore_maxmemory="no")
 
 
 def test_timeout_spares_replicas_subscribers_and_blocked_clients() -> None:
