@@ -24,7 +24,7 @@ import signal
 import sys
 import tempfile
 import time
-from collections import Counter, defaultdict
+from collections import defaultdict
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import chdir, suppress
 from dataclasses import dataclass
@@ -222,15 +222,14 @@ def trace(items: Sequence[pytest.Item], modules: Sequence[Path]) -> list[Trace] 
 
 
 def in_turns(traces: Sequence[Trace]) -> list[Trace]:
-    """Cheapest first, but one case of each test function before any second one: a long table would use up the budget."""
-    cases = Counter[str]()
+    """Cheapest first, but each test function gets the same time: the rows of one table could use up the budget."""
+    spent: dict[str, float] = defaultdict(float)
     turn = {}
-    cheapest_first = sorted(traces, key=lambda one: one.seconds)
-    for one in cheapest_first:
+    for one in sorted(traces, key=lambda one: one.seconds):
         function = one.test.partition("[")[0]
-        turn[one.test] = cases[function]
-        cases[function] += 1
-    return sorted(cheapest_first, key=lambda one: turn[one.test])
+        spent[function] += one.seconds
+        turn[one.test] = spent[function]
+    return sorted(traces, key=lambda one: turn[one.test])
 
 
 @dataclass
@@ -334,7 +333,7 @@ def parse_arguments() -> argparse.Namespace:
     add("--count", type=int, default=100, help="how many mutants to draw (default: 100)")
     add("--tests", nargs="+", default=TESTS, metavar="PATH", help="default: the tests of the modules that decide")
     add("--slowest", type=float, default=1, metavar="SECONDS", help="leave out slower tests (default: 1)")
-    add("--budget", type=float, default=10, metavar="SECONDS", help="CPU time of tests for a mutant (default: 10)")
+    add("--budget", type=float, default=60, metavar="SECONDS", help="CPU time of tests for a mutant (default: 60)")
     arguments = parser.parse_args()
     for path in arguments.modules:
         if not path.is_file() or path.parts[0] != "src":
