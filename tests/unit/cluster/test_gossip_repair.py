@@ -2,9 +2,11 @@
 
 import pytest
 from tests.kit.simulation.strategies import topology
+from tests.unit.cluster.captured import VERSIONS, state_of
 
+from shardwright.model.plan import Failover, Phase, Replicate, Until
 from shardwright.modes.cluster.parsing import parse_nodes
-from shardwright.modes.cluster.plan.gossip_repair import ExpectedNode, outdated_views
+from shardwright.modes.cluster.plan.gossip_repair import ExpectedNode, expected_after, outdated_views
 
 ONE, OTHER = topology(3, 0).nodes[:2]
 ONE_ID, OTHER_ID = "a" * 40, "b" * 40
@@ -36,3 +38,15 @@ def test_only_a_broken_link_to_another_address_is_repaired(address, link, pairs)
 
 def test_a_node_that_has_not_answered_with_its_id_is_not_introduced():
     assert outdated_views(TRUTH, {ONE: view_of(OTHER_ID, ":0@0", "disconnected")}) == []
+
+
+def test_a_wait_expects_the_roles_that_its_phase_gives():
+    state = state_of(VERSIONS[-1], "formed")
+    first, second, _, heir, _, moved = (state.nodes[seat] for seat in sorted(state.nodes))
+    steps = (Failover(heir.seat, first.seat), Replicate(moved.seat, second.seat, second.id))
+    expected = expected_after(Phase("change", steps, Until.WHOLE, 1.0), state)
+    assert expected[moved.id].primary_id == second.id
+    assert expected[first.id].primary_id == heir.id
+    assert expected[first.id].slots == 0
+    assert expected[heir.id].primary_id is None
+    assert expected[heir.id].slots == first.slots.mask

@@ -3,13 +3,27 @@
 from __future__ import annotations
 
 from dataclasses import replace
+from types import SimpleNamespace
 
 import pytest
 from tests.unit.cluster.captured import VERSIONS, changed, nodes, observation, topology
 
 from shardwright.errors import ObservationError, PlanError
+from shardwright.members.replication.stale_plan import differences
 from shardwright.model.endpoint import NodeId
-from shardwright.model.plan import Failover, ForceFullResync, Forget, Plan, Replicate, Reset, Restart, Until
+from shardwright.model.plan import (
+    AddSlots,
+    CopyFunctions,
+    Failover,
+    ForceFullResync,
+    Forget,
+    Phase,
+    Plan,
+    Replicate,
+    Reset,
+    Restart,
+    Until,
+)
 from shardwright.model.seat import Seat
 from shardwright.model.slot_steps import CloseSlot, FinishSlot, MigrateSlots
 from shardwright.model.slots import SlotSet
@@ -17,12 +31,15 @@ from shardwright.model.wire import Silence
 from shardwright.modes.cluster.merge_views import merge_views
 from shardwright.modes.cluster.observation import Health, Observation, PeerView, Role
 from shardwright.modes.cluster.plan import plan, require_consent, still_settling
+from shardwright.modes.cluster.plan.fingerprint import basis
+from shardwright.modes.cluster.plan.functions import functions_phase
 from shardwright.modes.cluster.plan.reset import reset_phase
-from shardwright.modes.cluster.plan.rolling_restart import restart_spares_phases
+from shardwright.modes.cluster.plan.rolling_restart import restart_spares_phases, rolling_restart
 from shardwright.modes.cluster.plan.target_memory import eviction_hazards, higher_limit_phase
 from shardwright.modes.cluster.state import ClusterState
 from shardwright.modes.cluster.topology import Shard, Topology
 from shardwright.server.load import ServerLoad
+from shardwright.server.temporary_settings import RESTORING_SHARD
 
 VERSION = VERSIONS[-1]
 GHOST = NodeId("e" * 40)
@@ -570,3 +587,58 @@ def test_no_slot_without_an_owner_is_given_to_one_of_two_that_have_its_keys() ->
         planned(changed(observed, at(1), stray={5: 1}, keys=1))
     assert raised.value.code == "stray-keys"
     assert f"both {at(0)} and {at(1)} hold keys" in raised.value.message
+
+
+@pytest.mark.parametrize(
+    ("fields", "difference"),
+    [
+        ({"version": "99.0.0"}, "and runs valkey 99.0.0"),
+        ({"keys": 0}, "held keys and holds none now"),
+        ({"stray": {5: 1}}, "holds keys of other slots"),
+        ({"settings": {"hz": "1"}}, "runs with other settings"),
+        ({"peers": ()}, "knows other nodes"),
+        ({"role": Role.PRIMARY, "primary_id": None}, "was a replica and is a primary"),
+        ({"primary_id": id_of(at(1))}, f"replicates {id_of(at(1))[:8]}"),
+    ],
+)
+def test_a_saved_plan_knows_the_facts_that_it_was_made_for(fields: dict, difference: str) -> None:
+    before = changed(seen(), at(3), keys=1)
+    then, now = (basis(topology(VERSION), merge_views(one)) for one in (before, changed(before, at(3), **fields)))
+    assert [line for line in differences(then, now) if line.startswith(f"{at(3)} ") and difference in line]
+
+
+def test_a_new_primary_gets_the_functions_that_all_others_have() -> None:
+    observed = alone(5, keys=0, functions={"known": "1"})
+    for n in range(3):
+        observed = changed(observed, at(n), functions={"common": "1", "known": "1", f"own-{n}": "1", "differs": str(n)})
+    state = merge_views(observed)
+    (step,) = functions_phase(state, Phase("assign", (AddSlots(at(5), SlotSet.of(5)),), Until.WHOLE, 1.0)).steps
+    assert step == CopyFunctions(at(5), at(0), ("common",))
+
+
+def test_the_keys_of_an_unfinished_restore_are_deleted_only_with_consent() -> None:
+    observed = alone(5, keys=7, settings={RESTORING_SHARD.name: RESTORING_SHARD.value})
+    _, (hazard,) = reset_phase(topology(VERSION), merge_views(observed))
+    assert hazard.code == "resets-nonempty-node"
+    assert hazard.subject == str(at(5))
+    assert "7 keys of an unfinished restore" in hazard.harm
+
+
+@pytest.mark.parametrize(
+    ("save", "storage_losses", "words"),
+    [("60 1", {}, None), ("", {}, "its 7 keys are lost by a restart"), ("60 1", {at(0): "no disk"}, ": no disk")],
+)
+def test_a_primary_without_a_replica_restarts_only_with_consent(
+    save: str, storage_losses: dict, words: str | None
+) -> None:
+    wanted, state = (
+        topology(VERSION),
+        merge_views(changed(seen(), at(0), keys=7, aof_enabled=False, settings={"save": save})),
+    )
+    single = replace(wanted, shards=(replace(wanted.shards[0], members=wanted.shards[0].members[:1]),))
+    state = replace(state, outdated={at(0): ("new binary",)}, storage_losses=storage_losses)
+    outage, *losses = rolling_restart(single, state, SimpleNamespace(primary_of=lambda _: at(0))).hazards
+    assert outage.code == "restarts-without-replica"
+    assert "slots (7 keys) are not served" in outage.harm
+    assert [loss.code for loss in losses] == (["restart-loses-keys"] if words else [])
+    assert all(words in loss.harm for loss in losses)

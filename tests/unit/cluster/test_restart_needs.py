@@ -66,6 +66,14 @@ def test_a_line_of_ours_that_nobody_sets_live_is_a_reason(wanted: Topology, view
     assert reasons_by_host(wanted, view, start, {"protected-mode": "yes"}) == ("its file has another protected-mode",)
 
 
+@pytest.mark.parametrize(("offset", "told", "restarts"), [(10_000, "0", False), (9, "0", True), (10_000, "1", True)])
+def test_the_usual_bus_port_needs_no_restart(
+    wanted: Topology, view: NodeView, offset: int, told: str, restarts: bool
+) -> None:
+    start = StartState(100, rewritten=True, lines={"cluster-port": str(view.port + offset)})
+    assert bool(reasons_by_host(wanted, view, start, {"cluster-port": told})) is restarts
+
+
 def test_a_process_that_is_newer_than_the_look_is_not_outdated(wanted: Topology, view: NodeView) -> None:
     start = StartState(99, replaced=True, rewritten=True, lines=start_lines(FILE))
     assert reasons_by_host(wanted, view, start, TOLD) == ()

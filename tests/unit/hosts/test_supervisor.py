@@ -18,6 +18,7 @@ from shardwright.platforms.hosts.changes.service_commands import restart_calls
 from shardwright.platforms.hosts.state.model import HostState
 from shardwright.platforms.hosts.state.parse import parse
 from shardwright.spec.model import Module, ServiceManager
+from shardwright.spec.model.listeners import Listener
 
 __all__ = ["sh"]
 
@@ -77,6 +78,24 @@ def test_a_server_that_would_come_back_without_its_files_is_known(
     (start,) = start_states(blueprint, replace(running, aof_lost=aof_lost, processes=processes)).values()
     assert loss in start.storage_loss
     assert bool(start.storage_loss) is bool(loss)
+
+
+@pytest.mark.parametrize(
+    ("bind", "old_guard", "refusal"),
+    [
+        ("-192.0.2.9", True, None),
+        ("192.0.2.9", False, "address-not-there"),
+        ("*", False, None),
+        ("*", True, "changes-pending"),
+    ],
+)
+def test_a_server_that_would_not_come_back_is_not_restarted(
+    blueprint: Blueprint, running: HostState, bind: str, old_guard: bool, refusal: str | None
+) -> None:
+    wanted = replace(blueprint, listeners=(Listener.parse("10.213.0.11"), Listener.parse(bind)))
+    paths = tuple(row for row in running.paths if not (old_guard and row[0] == blueprint.guard))
+    (start,) = start_states(wanted, replace(running, own=("10.213.0.11",), paths=paths)).values()
+    assert (start.refusal and start.refusal.code) == refusal
 
 
 def test_a_plan_names_the_servers_that_restart_for_another_program(blueprint: Blueprint, running: HostState) -> None:

@@ -115,6 +115,12 @@ def test_a_takeover_does_not_switch_tls(blueprint, old) -> None:
     (server,) = old_servers(blueprint, old)
     with pytest.raises(PlanError, match=r"tls-port 6379, and .* wants 6379 and 0"):
         takeover_change(blueprint, server, OldFiles("", ports=(0, 6379)))
+    plain = OldFiles("", ports=(6379, 0))
+    assert takeover_change(blueprint, server, plain).action.instance == server.instance
+    with_tls = tuple(replace(file, content="port 0\ntls-port 6379\n") for file in blueprint.files)
+    with pytest.raises(PlanError, match=r"tls-port 0, and .* wants 0 and 6379") as caught:
+        takeover_change(replace(blueprint, files=with_tls), server, plain)
+    assert caught.value.code == "takeover-unsupported"
 
 
 def test_an_old_server_that_is_left_fails_the_deploy(blueprint, old, running) -> None:

@@ -8,7 +8,7 @@ import pytest
 from tests.unit.sentinel.deployments import AT, OTHERS, SENTINELS, A, B, C, but, formed, server, wanted, watch, watching
 
 from shardwright.errors import PlanError
-from shardwright.model.plan import Configure, Failover, Phase, Plan, Restart
+from shardwright.model.plan import Configure, Failover, ForceFullResync, Phase, Plan, Restart
 from shardwright.modes.sentinel.plan import plan
 from shardwright.modes.sentinel.prices import price
 from shardwright.modes.sentinel.state import Known, State
@@ -156,3 +156,15 @@ def test_a_primary_that_no_sentinel_watches_is_taken_over_in_its_role() -> None:
 def test_the_primary_hands_over_to_the_server_that_the_user_chose() -> None:
     made = plan(replace(wanted(), asked_primary=C), formed())
     assert [(step.primary, step.node) for step in made.steps if isinstance(step, Failover)] == [(A, C)]
+
+
+def test_a_differing_replica_gets_a_full_sync_only_with_consent() -> None:
+    made = plan(wanted(), but(formed(), differing={C: "it has other keys"}))
+    assert made.steps == (ForceFullResync(C, A),)
+    (hazard,) = made.hazards
+    assert hazard.code == "recopies-replica"
+    assert hazard.subject == str(C)
+    assert hazard.harm.endswith("the only copy of a key")
+    with pytest.raises(PlanError) as caught:
+        plan(wanted(), but(formed(), differing={C: "it has other keys"}, memory={A: 1}))
+    assert caught.value.code == "sync-lacks-memory"

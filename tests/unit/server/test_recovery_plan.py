@@ -232,6 +232,12 @@ def test_two_shards_recover_in_the_same_phases(members, given, does):
     assert in_words(plan_of(Row(members, given), shard_of(members))) == does
 
 
+@pytest.mark.parametrize("first", ["old, new, unmounted", "silent, new runs heard", "new crashed, new runs heard"])
+def test_a_shard_that_needs_no_answer_does_not_hide_the_question_of_the_next(first):
+    plan = plan_of(Row(first, "votes"), shard_of("empty, old runs lagged"))
+    assert plan.refusal.error.code == "hazard-not-allowed"
+
+
 def test_a_refusal_says_which_backups_would_help():
     damaged = Row("damaged, damaged", "", DAMAGE)
     assert plan_of(Row("empty, old runs lagged")).refusal.stale == ((SLOTS, 1000),)

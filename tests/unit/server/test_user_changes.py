@@ -145,8 +145,25 @@ def test_replicas_keep_their_login_until_the_other_users_have_theirs():
 )
 def test_a_starting_member_accepts_what_all_running_ones_accept(running, line):
     servers = [users_of(acl_list(DEFAULT, f"{MEMBER} {words}")) for words in running]
-    lines = users.member_lines(security(identity="here", retired=OLD), [*servers, users_of(acl_list(DEFAULT))])
+    lines = users.member_lines(
+        security(identity="here", retired=OLD, also_retired=(OLD,)), [*servers, users_of(acl_list(DEFAULT))]
+    )
     assert [readable(one) for one in lines] == ([f"user {MEMBER} {line}"] if line else [])
+
+
+@pytest.mark.parametrize(
+    ("wanted", "lines"),
+    [
+        (security(), []),
+        (security(previous=OLD), ["default on #main #old ~* &* +@all"]),
+        (security(READER), ["default on #main ~* +get"]),
+        (security(READER, open=True), ["default on nopass ~* +get"]),
+        (security(UserSpec("default", Role.NONE), APP), ["default off", "app on #new ~app:* +get"]),
+        (security(replace(APP, rules=("~it's",))), ['app on #new "~it\'s"']),
+    ],
+)
+def test_the_users_that_a_server_starts_with(wanted, lines):
+    assert [readable(line) for line in users.lines(wanted)] == [f"user {line}" for line in lines]
 
 
 def test_a_line_replaces_only_that_of_the_same_user():
