@@ -68,6 +68,12 @@ def test_the_password_that_a_server_uses_is_recognized(
     assert found.kept is kept
 
 
+def test_a_setting_without_a_value_counts_as_empty() -> None:
+    answer = replies(f"#{sha(NEW)}")
+    answer[3] = [b"masteruser", None]
+    assert standing(answer, SECURITY).user == ""
+
+
 @pytest.mark.parametrize("answer", [[], [ReplyError("NOPERM no")] * 5, [[b"user app on nopass"], [], [], [], []]])
 def test_a_server_that_does_not_tell_is_said(answer: list[Reply]) -> None:
     with pytest.raises(ObservationError) as caught:

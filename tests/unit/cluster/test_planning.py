@@ -17,6 +17,7 @@ from shardwright.model.plan import (
     Failover,
     ForceFullResync,
     Forget,
+    Meet,
     Phase,
     Plan,
     Replicate,
@@ -351,6 +352,7 @@ def test_rival_primaries_are_introduced_only_if_no_other_refusal_applies() -> No
         peers = (replace(peer, port=1) if peer.id == id_of(other) else peer for peer in observed.views[seat].peers)
         observed = changed(observed, seat, peers=tuple(peers))
     assert [phase.name for phase in planned(observed).phases] == ["introduce"]
+    assert set(planned(observed).steps) <= {Meet(old, new), Meet(new, old)}
     with pytest.raises(PlanError) as refused:
         planned(changed(observed, old, peers=(*observed.views[old].peers, ghost(port=2))))
     assert refused.value.code == "belongs-to-another-cluster"
@@ -456,6 +458,7 @@ def test_a_lone_node_with_keys_is_reset_only_with_consent(keys: int, hazards: li
     assert all(hazard.subject == str(at(5)) for hazard in made.hazards)
     assert all(f"{at(5)} holds 7 keys and knows no other node:" in hazard.harm for hazard in made.hazards)
     assert [step for step in made.steps if isinstance(step, Reset)] == [Reset(at(5), 7)] * len(hazards)
+    assert made.fingerprint not in ("", planned(seen()).fingerprint)
 
 
 def test_members_do_not_change_while_a_node_cannot_save_that() -> None:

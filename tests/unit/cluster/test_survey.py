@@ -111,6 +111,14 @@ def test_a_primary_without_a_list_may_have_data_unless_another_has_its_address(a
     assert first.primary.position is None
 
 
+@pytest.mark.parametrize(("blank", "more"), [(False, ["the shard of a"]), (True, [])])
+def test_keys_that_have_moved_to_a_shard_without_slots_count(blank, more):
+    moving = {"a": {"slots": ""}, "c": {"slots": f"0-199 [5->-{'a' * 40}]"}}
+    replica = replace(runs("b", a={"slots": ""}, c={"slots": "0-199"}), follows=(ADDRESSES["a"], 6379))
+    shards = surveyed(b=replace(replica, position=Position(blank=blank)), c=runs("c", **moving))
+    assert [shard.name for shard in shards] == ["slots 0-199", "slots 200-16383", *more]
+
+
 A_FAILED = {"a": {"flag": "fail", "seen": NOW - 10}}
 B_FAILED = {"b": {"flag": "fail", "seen": NOW - 300}}
 

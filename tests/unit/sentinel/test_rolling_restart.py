@@ -9,7 +9,7 @@ from tests.unit.sentinel.deployments import AT, OTHERS, SENTINELS, A, B, C, but,
 
 from shardwright.errors import PlanError
 from shardwright.model.plan import Configure, Failover, ForceFullResync, Phase, Plan, Restart
-from shardwright.modes.sentinel.plan import plan
+from shardwright.modes.sentinel.plan import changed_setting_hazards, plan
 from shardwright.modes.sentinel.prices import price
 from shardwright.modes.sentinel.state import Known, State
 from shardwright.modes.sentinel.topology import PRIORITY, Topology
@@ -168,3 +168,11 @@ def test_a_differing_replica_gets_a_full_sync_only_with_consent() -> None:
     with pytest.raises(PlanError) as caught:
         plan(wanted(), but(formed(), differing={C: "it has other keys"}, memory={A: 1}))
     assert caught.value.code == "sync-lacks-memory"
+
+
+@pytest.mark.parametrize(("min_replicas", "hazards"), [(2, []), (3, ["refuses-writes"])])
+def test_a_primary_gets_its_replicas_before_the_setting_that_needs_them(min_replicas: int, hazards: list[str]) -> None:
+    topology = replace(wanted(), settings=(("min-replicas-to-write", str(min_replicas)),))
+    lone = server(A, load=ServerLoad(replicas=0), settings={"min-replicas-to-write": "0"})
+    state = but(formed(), servers={A: lone}, sentinels=dict.fromkeys(SENTINELS, watching(None)))
+    assert [hazard.code for hazard in changed_setting_hazards(topology, state)] == hazards
