@@ -15,6 +15,7 @@ from dataclasses import replace
 from pathlib import Path
 
 import pytest
+from tests.kit.ports import block
 from tests.kit.privileges import MOUNT, needs_root
 from tests.unit.hosts.host_look import blueprint, look
 
@@ -78,8 +79,8 @@ def test_a_place_with_things_in_it(tmp_path: Path, path: str) -> None:
     (base / "server").write_text("#!/bin/sh\necho 'Valkey server v=9.1.2 sha=0'\n")
     (base / "server").chmod(0o755)
     (base / "started").write_text("abc\n")
-    with socket.create_server(("127.0.0.1", 0)) as listening:
-        port = listening.getsockname()[1]
+    # The next port is looked at, too. Beside a port that the system has chosen, it may be another program's.
+    with block(2) as (port, _), socket.create_server(("127.0.0.1", port)):
         (base / "pid").write_text(f"{os.getpid()}\n")
         state = look(blueprint(base, port), path)
     assert state.silent == ()
