@@ -1,12 +1,15 @@
 """Which nodes are introduced again because they seek each other at old addresses."""
 
+from dataclasses import replace
+
 import pytest
 from tests.kit.simulation.strategies import topology
-from tests.unit.cluster.captured import VERSIONS, state_of
+from tests.unit.cluster.captured import VERSIONS, observation, state_of
 
 from shardwright.model.plan import Failover, Phase, Replicate, Until
+from shardwright.modes.cluster.merge_views import merge_views
 from shardwright.modes.cluster.parsing import parse_nodes
-from shardwright.modes.cluster.plan.gossip_repair import ExpectedNode, expected_after, outdated_views
+from shardwright.modes.cluster.plan.gossip_repair import ExpectedNode, expected_after, outdated_views, plan_reattach
 
 ONE, OTHER = topology(3, 0).nodes[:2]
 ONE_ID, OTHER_ID = "a" * 40, "b" * 40
@@ -50,3 +53,17 @@ def test_a_wait_expects_the_roles_that_its_phase_gives():
     assert expected[first.id].slots == 0
     assert expected[heir.id].primary_id is None
     assert expected[heir.id].slots == first.slots.mask
+
+
+@pytest.mark.parametrize("knows_the_owner", [True, False])
+def test_a_replica_that_a_failover_left_behind_is_attached_once_it_knows_the_new_owner(knows_the_owner):
+    before = state_of(VERSIONS[-1], "formed")
+    first, _, _, behind, heir, _ = (before.nodes[seat] for seat in sorted(before.nodes))
+    observed = observation(VERSIONS[-1], "formed")
+    if knows_the_owner:
+        peers = tuple(replace(peer, slots=first.slots) if peer.id == heir.id else peer for peer in behind.view.peers)
+        observed = replace(observed, views={**observed.views, behind.seat: replace(behind.view, peers=peers)})
+    failover = Phase("fail over", (Failover(heir.seat, first.seat),), Until.WHOLE, 1.0)
+    repair = plan_reattach(failover, before, merge_views(observed))
+    steps = repair.steps if repair else ()
+    assert steps == ((Replicate(behind.seat, heir.seat, heir.id),) if knows_the_owner else ())

@@ -34,6 +34,7 @@ from shardwright.modes.cluster.observation import Health, Observation, PeerView,
 from shardwright.modes.cluster.plan import plan, require_consent, still_settling
 from shardwright.modes.cluster.plan.fingerprint import basis
 from shardwright.modes.cluster.plan.functions import functions_phase
+from shardwright.modes.cluster.plan.open_slots import stranded_keys
 from shardwright.modes.cluster.plan.reset import reset_phase
 from shardwright.modes.cluster.plan.rolling_restart import restart_spares_phases, rolling_restart
 from shardwright.modes.cluster.plan.target_memory import eviction_hazards, higher_limit_phase
@@ -188,6 +189,24 @@ def test_an_open_slot_of_which_keys_have_moved_is_finished_towards_them() -> Non
         assert isinstance(step, FinishSlot)
         assert (step.node, step.slot, step.target) == (at(0), 5, at(1))
         assert step.node_id == seen().views[at(0)].id
+
+
+def test_the_only_node_with_keys_of_an_open_slot_without_an_owner_keeps_them() -> None:
+    views = {}
+    for seat, view in opened({1: 3}, None, (1,)).views.items():
+        myself, *peers = (replace(line, slots=line.slots - SlotSet.of(5)) for line in (view.myself, *view.peers))
+        views[seat] = replace(view, myself=myself, peers=tuple(peers))
+    assert of_slots(planned(Observation(views, {}))) == [CloseSlot(at(1), 5)]
+
+
+@pytest.mark.parametrize(("migrating", "is_stranded"), [(((5, GHOST),), True), ((), False)])
+def test_moved_keys_that_only_the_replica_of_a_dead_target_has_are_found(migrating, is_stranded: bool) -> None:
+    views = dict(everywhere(ghost(role=Role.PRIMARY, primary_id=None, health=Health.FAILED, port=1)).views)
+    source, replica = views[at(0)], views[at(4)]
+    views[at(0)] = replace(source, myself=replace(source.myself, migrating=migrating))
+    views[at(4)] = replace(replica, myself=replace(replica.myself, primary_id=GHOST), keys=7)
+    found = stranded_keys(merge_views(Observation(views, {})))
+    assert (f"its replica {at(4)} has the 7 keys" in found) == is_stranded
 
 
 def failed_over(observed: Observation, old: Seat) -> tuple[Observation, Seat]:

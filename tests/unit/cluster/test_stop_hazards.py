@@ -46,6 +46,7 @@ def test_doubts_about_the_newest_copy_need_a_consent():
     assert codes(PRIMARY | {"rdb_last_bgsave_status": "err"}, REPLICA) == [("discards-writes", A.name)]
     assert codes(PRIMARY, silences={B: Silence(B, "timed-out", "no answer")}) == [("discards-writes", B.name)]
     assert codes(PRIMARY, REPLICA, aof=True) == [("discards-writes", A.name)]
+    assert codes(PRIMARY | {"aof_enabled": "1"}, REPLICA, aof=True) == []
     assert codes(PRIMARY, PRIMARY) == [("discards-writes", A.name)]
     assert codes(PRIMARY, PRIMARY, sharded=True) == []
 

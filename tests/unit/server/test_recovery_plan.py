@@ -26,6 +26,7 @@ OLD = Position(1000, 1000, history="h", offset=1000)
 TRAITS = {
     "new": {"position": NEW},
     "old": {"position": OLD},
+    "undated": {"position": Position(0, 0, history="another", offset=5)},
     "snapshot": {"position": replace(OLD, from_snapshot=True)},
     "empty": {},
     "damaged": {"position": NEW, "damage": "bad file"},
@@ -88,6 +89,8 @@ USUAL = {
     "an unmounted disk defers question and files": Row("old, new, unmounted"),
     "but not beyond the start": Row("old, new, unmounted", "final", **ASKS),
     "rivals need a choice": Row("rolled-back runs, new", refuses="primary-unclear", hint="--primary b "),
+    "so do replicas that can't be compared": Row("empty, undated, new", refuses="primary-unclear", hint="--primary c "),
+    "the chosen one of them leads": Row("empty, undated, new", "choose-b discards-writes", does="aside c | promote b"),
     "a choice needs consent": Row("rolled-back runs, new", "choose-b", **ASKS),
     "linked replicas stop before their primary": Row(
         "rolled-back runs, new, old runs linked", "choose-b discards-writes", does="aside c, aside a | promote b"
