@@ -190,3 +190,10 @@ def test_a_quick_run_has_only_short_tests_and_those_with_its_marker(project: Pat
     (project / "tests/test_short.py").write_text(short)
     (project / "tests/test_real.py").write_text(f"import pytest\n\n@pytest.mark.lab\n@pytest.mark.quick\n{short}")
     assert passed(project, "--quick") == ["tests/test_real.py::test_short", "tests/test_short.py::test_short"]
+
+
+def test_a_short_unit_test_gets_no_duration_although_its_folder_is_named_like_a_marker(project: Path) -> None:
+    (project / "tests/unit/kubernetes").mkdir(parents=True)
+    (project / "tests/unit/kubernetes/test_short.py").write_text("def test_short():\n    pass\n")
+    passed(project, "tests/unit", SHARDWRIGHT_UPDATE_DURATIONS="1")
+    assert "test_short" not in (project / "tests/durations.json").read_text()

@@ -50,7 +50,8 @@ class Recorder:
         self._seconds[report.nodeid] += report.duration
         if not report.passed:
             self._unfinished.add(report.nodeid)
-        if TYPICAL.keys() & report.keywords.keys():
+        # Keywords are the markers, but also the names of folders, such as tests/unit/kubernetes.
+        if TYPICAL.keys() & report.keywords.keys() and not report.nodeid.startswith("tests/unit/"):
             self._real.add(function_of(report.nodeid))
 
     def pytest_sessionfinish(self) -> None:
