@@ -8,6 +8,8 @@ import re
 from pathlib import Path
 
 import pytest
+from tests.kit.failures.oom_killer import limited
+from tests.kit.lab.cgroups import is_version_2, memory_root
 from tests.kit.projects.environments import Result
 from tests.kit.projects.local_cluster import Local
 from tests.kit.projects.local_standalone import at, local, says, write
@@ -17,7 +19,10 @@ pytestmark = pytest.mark.engine
 
 
 def machine_memory() -> int:
-    files = map(Path, ("/sys/fs/cgroup/memory.max", "/sys/fs/cgroup/memory/memory.limit_in_bytes"))
+    """What this process may use. Its servers start in the same cgroup."""
+    controller, name = ("", "memory.max") if is_version_2() else ("memory", "memory.limit_in_bytes")
+    own = Path(re.findall(rf"(?m)^\d+:{controller}:/(.*)", Path("/proc/self/cgroup").read_text())[0])
+    files = [memory_root() / group / name for group in (own, *own.parents)]
     limits = [file.read_text().strip() for file in files if file.exists()]
     return min([os.sysconf("SC_PHYS_PAGES") * os.sysconf("SC_PAGE_SIZE"), *map(int, filter(str.isdecimal, limits))])
 
@@ -79,6 +84,25 @@ def test_each_verb_works_on_a_cluster_that_got_a_share(local: Local) -> None:
     succeeds(local, "remove", "--allow", "stops-servers", "--delete-data", local.name)
     succeeds(local, "deploy", "--from-backup", "backups")
     assert limit(local, port) == share
+
+
+@pytest.mark.long
+def test_the_share_is_of_a_limit_between_the_server_and_the_top(local: Local) -> None:
+    port = local.ports[0]
+    write(local, "mode: standalone", "settings: {maxmemory: 60%}")
+    succeeds(local, "deploy")
+    pid = at(port).info()["process_id"]
+    with limited(pid, 500 << 20) as group:
+        (own := group / "service").mkdir()
+        try:
+            (own / "cgroup.procs").write_text(str(pid))
+            succeeds(local, "deploy")
+            assert (limit(local, port), at(port).info()["process_id"]) == (300 << 20, pid)
+            succeeds(local, "verify")
+        finally:
+            (group / "cgroup.procs").write_text((own / "cgroup.procs").read_text().split()[0])
+            succeeds(local, "stop", "--allow", "stops-servers")
+            own.rmdir()
 
 
 @pytest.mark.long

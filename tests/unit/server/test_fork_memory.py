@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import re
 import subprocess
 from pathlib import Path
 
@@ -46,8 +45,6 @@ def test_the_limits_of_cgroup_v2_are_read_up_to_the_root(tmp_path: Path) -> None
         (tmp_path / group).mkdir(exist_ok=True)
         (tmp_path / group / "memory.max").write_text(f"{limit}\n")
         (tmp_path / group / "memory.stat").write_text("anon 300\nfile 150\nshmem 7\nanon_thp 100\n")
-    (tmp_path / "cgroup").write_text("0::/a.slice/b.service\n")
-    functions = re.findall(r"(?ms)^(?:say|read_first|cgroup_limits)\(\).*?^}\n", script_text("gather.sh"))
-    script = "".join(functions) + "tab=' ' pid=7; cgroup_limits cgroup ."
+    script = script_text("cgroups.sh").replace("/sys/fs/cgroup", ".") + "echo 0::/a.slice/b.service | cgroup_limits 7"
     output = subprocess.run(["sh", "-c", script], cwd=tmp_path, capture_output=True, text=True, check=True).stdout
-    assert output.splitlines() == ["cgroup 7 500 307", "cgroup 7 900 307"]
+    assert output.splitlines() == ["cgroup\t7\t500\t307\t/a.slice/b.service", "cgroup\t7\t900\t307\t/"]

@@ -1,12 +1,11 @@
 """Turns ``maxmemory: 80%`` into bytes for each host, before a run plans anything.
 
-A host knows its memory best: in a container, a server reports that of the whole machine. So servers are only asked by
-runs that have no shell there. The limit of a host that says nothing stays unknown, and is neither compared nor set.
+A host knows its memory best: under a cgroup's limit, a server reports that of the whole machine. So servers are only asked
+by runs that have no shell there. The limit of a host that says nothing stays unknown, and is neither compared nor set.
 """
 
 from __future__ import annotations
 
-import shlex
 from collections.abc import Sequence
 from contextlib import closing
 from dataclasses import replace
@@ -16,8 +15,7 @@ from shardwright.app.session import Session
 from shardwright.errors import ObservationError
 from shardwright.model.wire import Silence
 from shardwright.parallel import run_parallel
-from shardwright.platforms.hosts.blueprint.paths import HostPaths
-from shardwright.platforms.hosts.state.host_questions import script_text
+from shardwright.platforms.hosts.state.usable_memory import memory_script, read_memory
 from shardwright.ports import Shell
 from shardwright.server.replies import number, parse_fields, text_of
 from shardwright.spec.memory_room import HostMemory, host_memory
@@ -31,16 +29,13 @@ def measured_on_hosts(environment: Environment, hosts: Sequence[HostSpec], shell
     spec = environment.spec
     if not spec.memory_share:
         return environment
-    paths = HostPaths.of(spec)
 
     def measure(host: HostSpec) -> HostMemory | None:
-        files = shlex.join(paths.file_of(port, "conf") for port in host.ports)
         try:
-            output = shell.read(host, f"set -- {files}\n{script_text('memory.sh')}", seconds=HOST_SECONDS)
+            output = shell.read(host, memory_script(spec, host), seconds=HOST_SECONDS)
         except ObservationError:
             return None  # whatever needs this host reports it
-        totals, limits = _numbers(output.lines, "total"), _numbers(output.lines, "maxmemory")
-        return host_memory(host.name, min(totals), spec.memory_share, len(host.ports), limits) if totals else None
+        return read_memory(spec, host, output.lines)
 
     memories = run_parallel(measure, [host for host in hosts if host.ports])
     return _with_memories(environment, [memory for memory in memories if memory is not None])
@@ -65,11 +60,6 @@ def measured_by_servers(session: Session) -> Environment:
         if total:
             memories.append(host_memory(host.name, total, spec.memory_share, len(host.ports), limits))
     return _with_memories(session.environment, memories)
-
-
-def _numbers(lines: Sequence[str], name: str) -> list[int]:
-    values = (line.removeprefix(f"{name} ") for line in lines if line.startswith(f"{name} "))
-    return [int(value) for value in values if value.isdecimal()]
 
 
 def _with_memories(environment: Environment, memories: Sequence[HostMemory]) -> Environment:

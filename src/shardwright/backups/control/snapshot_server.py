@@ -33,11 +33,8 @@ START_SECONDS = 30.0
 PAUSE = 0.02
 MOST_BYTES = 1 << 30
 """Limit for one answer: a server accepts values of up to 512 MiB."""
-_MEMORY = (
-    ("/proc/meminfo", r"MemAvailable: +(\d+)", 1024),
-    ("/sys/fs/cgroup/memory.max", r"\d+", 1),
-    ("/sys/fs/cgroup/memory/memory.limit_in_bytes", r"\d+", 1),
-)
+_CGROUP_LIMITS = {"": ("sys/fs/cgroup", "memory.max"), "memory": ("sys/fs/cgroup/memory", "memory.limit_in_bytes")}
+"""By the controller in /proc/self/cgroup, for version 2 and 1: the top of all groups, and the file with a limit."""
 Settings = Mapping[str, str]
 _NONE: Settings = MappingProxyType({})
 NO_MODULE = "local-module-missing"
@@ -121,13 +118,20 @@ def loaded_snapshot(
             reader.close()
 
 
-def available_memory() -> int:
-    """Return the bytes that a throw-away server may use: what this machine has available, or its container's limit."""
-    limits = [sys.maxsize]
-    for file, pattern, unit in _MEMORY:
-        with suppress(OSError):
-            limits += [int(found) * unit for found in re.findall(pattern, Path(file).read_text("ascii"))]
-    return min(limits)
+def available_memory(root: Path = Path("/")) -> int:
+    """Return the bytes that a throw-away server may use: what this machine has available, within our cgroups' limits."""
+    limits = [int(kib) * 1024 for kib in _found(r"MemAvailable: +(\d+)", root / "proc/meminfo")]
+    for controller, (top, name) in _CGROUP_LIMITS.items():
+        own = Path(*_found(rf"(?m)^\d+:{controller}:/(.*)", root / "proc/self/cgroup"))
+        for group in (own, *own.parents):
+            limits += map(int, _found(r"\d+", root / top / group / name))
+    return min(limits, default=sys.maxsize)
+
+
+def _found(pattern: str, file: Path) -> list[str]:
+    with suppress(OSError):
+        return re.findall(pattern, file.read_text("utf-8", "replace"))
+    return []
 
 
 def reading_limit(file: Path) -> float:

@@ -1,4 +1,4 @@
-# shellcheck shell=sh disable=SC2153,SC2154 # other_users.sh, reason.sh, selinux.sh and program.sh stand before it
+# shellcheck shell=sh disable=SC2153,SC2154 # other_users.sh, reason.sh, selinux.sh, cgroups.sh and program.sh stand before it
 # Inspects a host and changes nothing. Runs in dash and busybox. Prints one fact per line, with tabs between the fields.
 #
 # Run as: sh -c "$SELF" gather main. SELF is this text; the SW_* variables say what to inspect (lists: one item per line).
@@ -449,30 +449,7 @@ one_process() {
   say process "$pid" "$@"
   case $SW_INSTANCES in *"|$directory|"*) ;; *) [ -z "$mark" ] || saved_data "$directory" "$5" '' ;; esac
   [ -n "$mark" ] || [ -z "$version" ] || { origin && data_disk; }
-  [ -z "$version" ] || cgroup_limits "/proc/$pid/cgroup" /sys/fs/cgroup
-}
-
-cgroup_limits() { # <the cgroups of the server $pid> <their root>: the limits on memory there and above, in v1 and v2
-  while IFS=: read -r _ controllers group; do
-    case ,$controllers, in
-      ,,) top=$2 limit=memory.max ;;
-      *,memory,*) top=$2/memory limit=memory.limit_in_bytes ;;
-      *) continue ;;
-    esac
-    group=${group%/}
-    while :; do
-      # No limit is "max" in v2, and a number of 19 digits in v1.
-      if read_first "$top$group/$limit" && [ "$first" != max ] && [ ${#first} -lt 19 ]; then
-        used=0
-        while read -r kind bytes; do
-          case $kind in anon | shmem) [ "$controllers" ] || used=$((used + bytes)) ;; total_rss | total_shmem) used=$((used + bytes)) ;; esac
-        done 2>/dev/null <"$top$group/memory.stat"
-        say cgroup "$pid" "$first" "$used"
-      fi
-      case $group in */*) group=${group%/*} ;; *) break ;; esac
-    done
-  done 2>/dev/null <"$1"
-  return 0
+  [ -z "$version" ] || cgroup_limits "$pid" 2>/dev/null <"/proc/$pid/cgroup" || :
 }
 
 origin() { # of the server $pid, which no deploy has started: its service, its parent, and whether it is in a container

@@ -50,6 +50,7 @@ def look_script(blueprints: Iterable[Blueprint]) -> str:
         "other_users.sh",
         "reason.sh",
         "selinux.sh",
+        "cgroups.sh",
         "program.sh",
         "other_starts.sh",
         "saved_data.sh",
