@@ -6,7 +6,8 @@ login and CA. Its arguments are a library, a verb and keys. It prints the value 
     write     sets each key to the library's name, then reads it
     read      reads from the primaries
     replica   reads from the replicas, with the library's option for that
-    serve     like write, but takes a pipe with one key a line, and goes on after an error (see `application.py`)
+
+With the verb ``serve``, it holds many clients and takes requests on stdin: see `application.py`. `judge.py` builds on that.
 
 Libraries are installed once, in the user's cache. If a tool is missing or a download fails, the test is skipped with the
 reason.
@@ -76,11 +77,6 @@ def _install_go(directory: Path) -> None:
     _build(directory, "go", "build", "-buildvcs=false", "-o", "client", ".")
 
 
-def _install_java(directory: Path) -> None:
-    _download(directory, "mvn", "--batch-mode", "--quiet", "dependency:copy-dependencies", "-DoutputDirectory=lib")
-    _build(directory, "javac", "-cp", "lib/*", "Client.java")
-
-
 def _install_ruby(directory: Path) -> None:
     with tempfile.TemporaryDirectory() as lists:
         try:
@@ -98,12 +94,31 @@ def _ruby(directory: Path) -> list[str]:
     return ["ruby", *gems, f"{directory}/client.rb"]
 
 
-def _java(directory: Path) -> list[str]:
-    return ["java", "-XX:TieredStopAtLevel=1", "-cp", f"{directory}:{directory}/lib/*", "Client"]
+def _java(lettuce: str) -> Language:
+    classes = ("Client.java", "WithJedis.java", "WithLettuce.java")
+
+    def install(directory: Path) -> None:
+        options = ("--batch-mode", "--quiet", f"-Dlettuce={lettuce}", "-DoutputDirectory=lib")
+        _download(directory, "mvn", *options, "dependency:copy-dependencies")
+        _build(directory, "javac", "-cp", "lib/*", *classes)
+
+    def command(directory: Path) -> list[str]:
+        return [
+            "java",
+            "-XX:TieredStopAtLevel=1",
+            "-XX:+UseSerialGC",
+            "-cp",
+            f"{directory}:{directory}/lib/*",
+            "Client",
+        ]
+
+    sources = tuple(f"java/{name}" for name in ("pom.xml", *classes))
+    return Language(("java", "javac", "mvn"), sources, install, command, lettuce)
 
 
-_GO = Language(("go",), ("go/go.mod", "go/main.go"), _install_go, lambda at: [f"{at}/client"])
-_JAVA = Language(("java", "javac", "mvn"), ("java/pom.xml", "java/Client.java"), _install_java, _java)
+_GO_SOURCES = ("go/go.mod", "go/main.go", "go/go_redis.go", "go/valkey_go.go")
+_GO = Language(("go",), _GO_SOURCES, _install_go, lambda at: [f"{at}/client"])
+_JAVA = _java("7.0.0.RELEASE")
 LIBRARIES = {
     "redis-py": Language((), ("client.py",), lambda _: None, lambda at: [sys.executable, f"{at}/client.py"]),
     **{name: _node(package) for name, package in NPM_PACKAGES.items()},
@@ -111,6 +126,7 @@ LIBRARIES = {
     "valkey-go": _GO,
     "jedis": _JAVA,
     "lettuce": _JAVA,
+    "lettuce-6": _java("6.6.0.RELEASE"),
     "redis-client": Language(("ruby", "dpkg-deb"), ("client.rb",), _install_ruby, _ruby, RUBY_SUITE),
 }
 IN_EVERY_RUN = ("redis-py", "ioredis")

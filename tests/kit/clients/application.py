@@ -1,49 +1,98 @@
-"""A client library in a process that stays connected, as an application does. It makes a call only when it is told to."""
+"""A client library in a process that stays connected, as an application does. It makes calls only when it is told to.
 
-import os
-import select
+Each request is a line of JSON. It names a client, which connects at its first request, and has one workload. The program
+makes one call for each key, in a thread or task of its own, and answers with the `values` or the first `error`.
+"""
+
+import json
+import queue
 import subprocess
+import tempfile
+import threading
 from contextlib import contextmanager
 
 from tests.kit.clients import LIBRARIES, program
 
-LASTING_LIBRARIES = tuple(library for library in LIBRARIES if library != "redis-client")
-"""Those whose programs have the verb ``serve``."""
+LASTING_LIBRARIES = tuple(LIBRARIES)
 CALL_LIMIT = 90
 """Seconds for one call. Lettuce gives up after 60."""
+SCRIPT = "redis.call('SET', KEYS[1], ARGV[1]) return redis.call('GET', KEYS[1])"
+
+
+class Program:
+    """The process of a library. It puts its replies into the queue `replies`."""
+
+    def __init__(self, library, replies, directory=None, launcher=()):
+        self._log = tempfile.TemporaryFile()  # noqa: SIM115
+        self._process = subprocess.Popen(
+            [*launcher, *program(library), "serve"],
+            cwd=directory,
+            stdin=subprocess.PIPE,
+            stdout=subprocess.PIPE,
+            stderr=self._log,
+            bufsize=0,
+            pipesize=2**20,  # holds a request for each client, so that a stuck program blocks nobody
+        )
+        self._reader = threading.Thread(target=self._read, args=[replies], daemon=True)
+        self._reader.start()
+
+    def _read(self, replies):
+        with open(self._process.stdout.fileno(), encoding="utf-8", closefd=False) as lines:
+            for line in lines:
+                if line.endswith("\n"):  # a kill may cut the last one
+                    replies.put(json.loads(line))
+
+    def send(self, name, given, workload, keys, values, production=False):
+        # With a script of its own, no client profits from another one's SCRIPT LOAD.
+        request = {"name": name, "given": given, "workload": workload, "script": f"{SCRIPT} -- {name}"}
+        request |= {"keys": keys, "values": values, "production": production}
+        try:
+            self._process.stdin.write(f"{json.dumps(request)}\n".encode())
+        except BrokenPipeError:
+            self._process.wait()
+
+    def last_words(self):
+        """Empty while the process runs."""
+        if self._process.poll() is None:
+            return ""
+        self._log.seek(0)
+        return f"the process has ended with {self._process.returncode}: {self._log.read()[-1500:].decode(errors='replace')}"
+
+    def close(self):
+        self._process.kill()
+        self._process.wait()
+        self._reader.join(10)
+        for file in (self._process.stdin, self._process.stdout, self._log):
+            file.close()
 
 
 class Application:
-    def __init__(self, library, process, pipe):
-        self.library, self._process, self._pipe = library, process, pipe
+    """One client with plain calls."""
+
+    def __init__(self, library, connection):
+        self.library, self._given, self._replies = library, json.loads(connection), queue.Queue()
+        self._given["servers"] = self._given["proxies"][:1] or self._given["servers"]
+        self.program = Program(library, self._replies)
 
     def failures(self, keys):
         """Write and read each key. Returns what the library has said where that failed."""
         failures = []
         for key in keys:
-            os.write(self._pipe, f"{{{key}}}:{self.library}\n".encode())
-            assert select.select([self._process.stdout], [], [], CALL_LIMIT)[0], f"{self.library} hangs"
-            reply = self._process.stdout.readline().strip()
-            assert reply, f"{self.library} has ended"
-            if reply != self.library:
-                failures.append(reply)
+            self.program.send(self.library, self._given, "plain", [f"{{{key}}}:{self.library}"], [self.library])
+            try:
+                reply = self._replies.get(timeout=CALL_LIMIT)
+            except queue.Empty:
+                raise AssertionError(f"{self.library} does not answer. {self.program.last_words()}") from None
+            if reply.get("values") != [self.library]:
+                failures.append(reply.get("error") or str(reply))
         return failures
 
 
 @contextmanager
 def application(library, connection):
     """`connection` is the output of ``shardwright connect --json --password``."""
-    words = program(library)
-    reading, writing = os.pipe()
-    words += ["serve", f"/dev/fd/{reading}"]
-    with subprocess.Popen(
-        words, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True, pass_fds=[reading]
-    ) as process:
-        os.close(reading)
-        try:
-            process.stdin.write(connection)
-            process.stdin.close()
-            yield Application(library, process, writing)
-        finally:
-            process.kill()
-            os.close(writing)
+    one = Application(library, connection)
+    try:
+        yield one
+    finally:
+        one.program.close()

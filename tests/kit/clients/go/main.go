@@ -3,7 +3,6 @@ package main
 
 import (
 	"bufio"
-	"context"
 	"crypto/tls"
 	"crypto/x509"
 	"encoding/json"
@@ -11,16 +10,14 @@ import (
 	"net"
 	"os"
 	"strconv"
-
-	"github.com/redis/go-redis/v9"
-	"github.com/valkey-io/valkey-go"
+	"sync"
 )
 
 type connection struct {
-	Mode, User, Password, CA string
-	PrimaryName              string `json:"primary_name"`
-	TLS                      bool
-	Servers                  []struct {
+	Client, User, Password, CA string
+	PrimaryName                string `json:"primary_name"`
+	TLS                        bool
+	Servers                    []struct {
 		Host string
 		Port int
 	}
@@ -53,76 +50,68 @@ func must[T any](value T, err error) T {
 	return value
 }
 
-func forEach(verb string, keys []string, call func(key string, writes bool)) {
-	if verb != "serve" {
-		for _, key := range keys {
-			call(key, verb == "write")
-		}
-		return
-	}
-	for lines := bufio.NewScanner(must(os.Open(keys[0]))); lines.Scan(); {
-		func() {
-			defer func() {
-				if failure := recover(); failure != nil {
-					fmt.Printf("%q\n", failure)
-				}
-			}()
-			call(lines.Text(), true)
+type request struct {
+	Name, Workload, Script string
+	Production             bool
+	Given                  connection
+	Keys, Values           []string
+}
+
+// One call of a workload. It panics with the library's error.
+type call func(key, value string) string
+
+// The last message of each channel.
+type inbox struct{ sync.Map }
+
+func (heard *inbox) last(channel, _ string) string {
+	message, _ := heard.Load(channel)
+	text, _ := message.(string)
+	return text
+}
+
+func serve(start func(request) (call, func())) {
+	var calls sync.Map
+	answer := func(asked request) {
+		reply := map[string]any{"name": asked.Name}
+		defer func() {
+			if failure := recover(); failure != nil {
+				reply["error"] = fmt.Sprint(failure)
+			}
+			fmt.Println(string(must(json.Marshal(reply))))
 		}()
-	}
-}
-
-func goRedis(given connection, verb string, keys []string) {
-	var client redis.UniversalClient
-	if given.Mode == "sentinel" {
-		client = redis.NewFailoverClient(&redis.FailoverOptions{
-			MasterName: given.PrimaryName, SentinelAddrs: given.addresses(),
-			Username: given.User, Password: given.Password,
-			SentinelUsername: given.User, SentinelPassword: given.Password,
-			TLSConfig: given.tlsConfig(), ReplicaOnly: verb == "replica",
-		})
-	} else {
-		client = redis.NewClusterClient(&redis.ClusterOptions{
-			Addrs: given.addresses(), Username: given.User, Password: given.Password,
-			TLSConfig: given.tlsConfig(), ReadOnly: verb == "replica",
-		})
-	}
-	defer client.Close()
-	forEach(verb, keys, func(key string, writes bool) {
-		if writes {
-			check(client.Set(context.Background(), key, "go-redis", 0).Err())
+		one, started := calls.Load(asked.Name)
+		if !started {
+			one, _ = start(asked)
+			calls.Store(asked.Name, one)
 		}
-		fmt.Println(must(client.Get(context.Background(), key).Result()))
-	})
-}
-
-func valkeyGo(given connection, verb string, keys []string) {
-	options := valkey.ClientOption{
-		InitAddress: given.addresses(), Username: given.User, Password: given.Password,
-		TLSConfig: given.tlsConfig(), ReplicaOnly: verb == "replica",
-	}
-	if given.Mode == "sentinel" {
-		options.Sentinel = valkey.SentinelOption{
-			MasterSet: given.PrimaryName, Username: given.User, Password: given.Password,
-			TLSConfig: given.tlsConfig(),
+		var values []string
+		for index, key := range asked.Keys {
+			values = append(values, one.(call)(key, asked.Values[index]))
 		}
+		reply["values"] = values
 	}
-	client := must(valkey.NewClient(options))
-	defer client.Close()
-	forEach(verb, keys, func(key string, writes bool) {
-		if writes {
-			check(client.Do(context.Background(), client.B().Set().Key(key).Value("valkey-go").Build()).Error())
-		}
-		fmt.Println(must(client.Do(context.Background(), client.B().Get().Key(key).Build()).ToString()))
-	})
+	for lines := bufio.NewScanner(os.Stdin); lines.Scan(); {
+		var asked request
+		check(json.Unmarshal(lines.Bytes(), &asked))
+		go answer(asked)
+	}
 }
 
 func main() {
-	var given connection
-	check(json.NewDecoder(os.Stdin).Decode(&given))
-	if os.Args[1] == "go-redis" {
-		goRedis(given, os.Args[2], os.Args[3:])
-	} else {
-		valkeyGo(given, os.Args[2], os.Args[3:])
+	library, verb, keys := os.Args[1], os.Args[2], os.Args[3:]
+	start := startGoRedis
+	if library == "valkey-go" {
+		start = startValkeyGo
+	}
+	if verb == "serve" {
+		serve(start)
+		return
+	}
+	asked := request{Workload: map[string]string{"write": "plain", "read": "read", "replica": "replicas"}[verb]}
+	check(json.NewDecoder(os.Stdin).Decode(&asked.Given))
+	one, disconnect := start(asked)
+	defer disconnect()
+	for _, key := range keys {
+		fmt.Println(one(key, library))
 	}
 }

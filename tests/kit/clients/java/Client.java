@@ -1,11 +1,5 @@
 // An application with Jedis or Lettuce. ../__init__.py explains its input and output.
 import com.google.gson.Gson;
-import io.lettuce.core.ReadFrom;
-import io.lettuce.core.RedisClient;
-import io.lettuce.core.RedisURI;
-import io.lettuce.core.cluster.RedisClusterClient;
-import io.lettuce.core.codec.StringCodec;
-import io.lettuce.core.masterreplica.MasterReplica;
 import java.io.BufferedReader;
 import java.io.FileInputStream;
 import java.io.InputStreamReader;
@@ -14,51 +8,70 @@ import java.nio.file.Files;
 import java.nio.file.Path;
 import java.security.KeyStore;
 import java.security.cert.CertificateFactory;
+import java.util.ArrayList;
 import java.util.Arrays;
 import java.util.List;
-import java.util.function.BiConsumer;
-import java.util.function.UnaryOperator;
-import java.util.stream.Collectors;
-import redis.clients.jedis.DefaultJedisClientConfig;
-import redis.clients.jedis.HostAndPort;
-import redis.clients.jedis.JedisCluster;
-import redis.clients.jedis.JedisSentineled;
-import redis.clients.jedis.UnifiedJedis;
+import java.util.Map;
+import java.util.concurrent.ConcurrentHashMap;
+import java.util.concurrent.Executors;
 
 public class Client {
   record Server(String host, int port) {}
 
   record Given(
-      String mode, String primary_name, String user, String password, boolean tls, String ca, List<Server> servers) {}
+      String client, String primary_name, String user, String password, boolean tls, String ca, List<Server> servers) {}
 
-  record Commands(BiConsumer<String, String> set, UnaryOperator<String> get) {}
+  record Request(
+      String name, String workload, String script, boolean production, Given given, List<String> keys, List<String> values) {}
+
+  /** One call of a workload. */
+  interface Call {
+    String make(String key, String value) throws Exception;
+  }
+
+  static final Gson JSON = new Gson();
 
   public static void main(String[] words) throws Exception {
-    Given given = new Gson().fromJson(new InputStreamReader(System.in, StandardCharsets.UTF_8), Given.class);
-    if (given.tls) trust(given.ca);
-    Commands client = words[0].equals("jedis") ? jedis(given) : lettuce(given, words[1].equals("replica"));
-    if (words[1].equals("serve")) serve(client, words[0], words[2]);
-    for (String key : Arrays.copyOfRange(words, 2, words.length)) {
-      if (words[1].equals("write")) client.set.accept(key, words[0]);
-      System.out.println(client.get.apply(key));
+    var input = new BufferedReader(new InputStreamReader(System.in, StandardCharsets.UTF_8));
+    if (words[1].equals("serve")) {
+      serve(words[0], input);
+    } else {
+      String workload = Map.of("write", "plain", "read", "read", "replica", "replicas").get(words[1]);
+      Call call = start(words[0], new Request("", workload, "", false, JSON.fromJson(input, Given.class), null, null));
+      for (String key : Arrays.copyOfRange(words, 2, words.length)) System.out.println(call.make(key, words[0]));
     }
     System.exit(0);
   }
 
-  static void serve(Commands client, String library, String pipe) throws Exception {
-    var lines = new BufferedReader(new InputStreamReader(new FileInputStream(pipe), StandardCharsets.UTF_8));
-    for (String key = lines.readLine(); key != null; key = lines.readLine()) {
-      try {
-        client.set.accept(key, library);
-        System.out.println(client.get.apply(key));
-      } catch (RuntimeException error) {
-        System.out.println(error.toString().replace('\n', ' '));
+  static Call start(String library, Request request) throws Exception {
+    if (request.given.tls) trust(request.given.ca);
+    return library.equals("jedis") ? WithJedis.start(request) : WithLettuce.start(request);
+  }
+
+  static void serve(String library, BufferedReader input) throws Exception {
+    var calls = new ConcurrentHashMap<String, Call>();
+    var threads = Executors.newCachedThreadPool();
+    for (String line = input.readLine(); line != null; line = input.readLine()) {
+      Request request = JSON.fromJson(line, Request.class);
+      threads.execute(() -> System.out.println(JSON.toJson(answer(library, request, calls))));
+    }
+  }
+
+  static Map<String, Object> answer(String library, Request request, Map<String, Call> calls) {
+    try {
+      if (!calls.containsKey(request.name)) calls.put(request.name, start(library, request));
+      var values = new ArrayList<String>();
+      for (int index = 0; index < request.keys.size(); index++) {
+        values.add(calls.get(request.name).make(request.keys.get(index), request.values.get(index)));
       }
+      return Map.of("name", request.name, "values", values);
+    } catch (Exception error) {
+      return Map.of("name", request.name, "error", error.toString());
     }
-    System.exit(0);
   }
 
-  static void trust(String ca) throws Exception {
+  static synchronized void trust(String ca) throws Exception {
+    if (System.getProperty("javax.net.ssl.trustStore") != null) return;
     KeyStore store = KeyStore.getInstance("JKS");
     store.load(null, null);
     store.setCertificateEntry("ca", CertificateFactory.getInstance("X.509").generateCertificate(new FileInputStream(ca)));
@@ -68,40 +81,5 @@ public class Client {
       store.store(stream, "public".toCharArray());
     }
     System.setProperty("javax.net.ssl.trustStore", file.toString());
-  }
-
-  // Jedis has no option that sends all reads to replicas.
-  static Commands jedis(Given given) {
-    var places = given.servers.stream().map(at -> new HostAndPort(at.host, at.port)).collect(Collectors.toSet());
-    var config = DefaultJedisClientConfig.builder().user(given.user).password(given.password).ssl(given.tls).build();
-    UnifiedJedis client =
-        given.mode.equals("sentinel")
-            ? new JedisSentineled(given.primary_name, config, places, config)
-            : new JedisCluster(places, config);
-    return new Commands(client::set, client::get);
-  }
-
-  static Commands lettuce(Given given, boolean replica) {
-    List<RedisURI> places =
-        given.servers.stream().map(at -> secured(RedisURI.Builder.redis(at.host, at.port), given).build()).toList();
-    if (given.mode.equals("cluster")) {
-      var connection = RedisClusterClient.create(places).connect();
-      if (replica) connection.setReadFrom(ReadFrom.REPLICA);
-      return new Commands(connection.sync()::set, connection.sync()::get);
-    }
-    var builder = RedisURI.builder().withSentinelMasterId(given.primary_name);
-    places.forEach(builder::withSentinel);
-    RedisURI uri = secured(builder, given).build();
-    if (replica) {
-      var connection = MasterReplica.connect(RedisClient.create(), StringCodec.UTF8, uri);
-      connection.setReadFrom(ReadFrom.REPLICA);
-      return new Commands(connection.sync()::set, connection.sync()::get);
-    }
-    var commands = RedisClient.create(uri).connect().sync();
-    return new Commands(commands::set, commands::get);
-  }
-
-  static RedisURI.Builder secured(RedisURI.Builder builder, Given given) {
-    return builder.withAuthentication(given.user, given.password).withSsl(given.tls);
   }
 }

@@ -12,7 +12,7 @@
     <dependency>
       <groupId>io.lettuce</groupId>
       <artifactId>lettuce-core</artifactId>
-      <version>7.0.0.RELEASE</version>
+      <version>${lettuce}</version>
     </dependency>
   </dependencies>
 </project>
