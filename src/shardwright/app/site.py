@@ -90,8 +90,11 @@ class Site(Protocol):
         `with_identity`: they start as new nodes.
         """
 
-    def mark_disks(self, seats: Collection[Seat], mark: DiskVerb) -> None:
-        """Leave a mark for the guards of these servers. It works even if `inspect` has failed."""
+    def mark_disks(self, seats: Collection[Seat], mark: DiskVerb, newer: Sequence[str] = ()) -> None:
+        """Leave a mark for the guards of these servers. It works even if `inspect` has failed.
+
+        `newer` names the sets of files aside that don't get the mark `REPORTED`, so that they stay.
+        """
 
     def data_shell(self, seat: Seat) -> DataShell:
         """The way to the files of a server. A pod must run for that."""

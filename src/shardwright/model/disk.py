@@ -89,7 +89,8 @@ class Disk:
         nodes: in a cluster, the text of its `nodes.conf`.
         start: see `Start`; None if the server started as a replica, or the guard has not noted it.
         aside: the data files that the server keeps aside, by their directory.
-        reported: those of these directories that a run has reported.
+        reported: those of these directories that may expire, because a run has reported them.
+        newer: those of them in which a run has found writes that the shard lacks. They don't expire.
         replica_start: like `start`, if the server started as a replica.
         waiting: why its guard waits, or has refused the start; empty if it does neither.
         failed_replicas: see `FailedReplica`.
@@ -110,6 +111,7 @@ class Disk:
     start: Start | None = None
     aside: Mapping[str, Position] = field(default_factory=dict)
     reported: frozenset[str] = frozenset()
+    newer: frozenset[str] = frozenset()
     replica_start: Start | None = None
     waiting: str = ""
     failed_replicas: tuple[FailedReplica, ...] = ()

@@ -61,6 +61,7 @@ def parse_disk(lines: Iterable[str], data: str, *, sent: float, received: float)
         start=None if was_replica else start,
         aside={path: position for path, rows in aside.items() if (position := _position(rows, clock))},
         reported=frozenset(path for path, rows in aside.items() if "reported" in rows),
+        newer=frozenset(path for path, rows in aside.items() if "newer" in rows and "reported" not in rows),
         replaced=frozenset(path for path, rows in aside.items() if "replaced" in rows),
         replica_start=start if was_replica else None,
         waiting=printable(" ".join(sections["waiting"]), 300),

@@ -147,7 +147,8 @@ class TestStaleReplica:
         done = run.result()
         assert (done.code, "[keys-lost]" in done.out, "[newer-files-aside]" in done.out) == (1, True, True), done
         assert at(primary).dbsize() == len(OLD)
-        assert any(data_of(watched, primary).glob("aside/*/reported"))
+        assert any(data_of(watched, primary).glob("aside/*/facts"))
+        assert not any(data_of(watched, primary).glob("aside/*/reported"))  # so the guard keeps them
         assert "[newer-files-aside]" in watched.shardwright("verify", ".").out
 
     def outage_without_replicas(self, watched: Deployment) -> int:

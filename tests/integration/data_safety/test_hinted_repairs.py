@@ -40,6 +40,16 @@ def await_keys(watched: Deployment, keys: int) -> None:
     wait_for(have_them, f"all servers have {keys} keys", limit=LIMIT)
 
 
+def let_days_pass(watched: Deployment) -> None:
+    """All sets grow old, and the servers restart. Then nothing shows any more with which data the primary had started."""
+    for port in watched.ports:
+        for file in data_of(watched, port).glob("aside/*/*"):
+            if file.name in ("facts", "reported"):
+                os.utime(file, (0, 0))
+    succeeds("shardwright restart .", watched)
+    time.sleep(5)  # after a start, the guard looks at the sets every 2 s
+
+
 @pytest.mark.parametrize("more", ["", pytest.param(SNAPSHOTS, marks=pytest.mark.long)], ids=["aof", "rdb"])
 @pytest.mark.covers("`import` of files aside")
 def test_the_hint_imports_the_files_aside_and_undoes_nothing(watched: Deployment, more: str) -> None:
@@ -58,7 +68,10 @@ def test_the_hint_imports_the_files_aside_and_undoes_nothing(watched: Deployment
     await_keys(watched, len(KEYS))
 
     line = advised("newer-files-aside", prints(DEPLOY, watched), "shardwright import")
-    client = watched.at(port)
+    if more == SNAPSHOTS:
+        let_days_pass(watched)
+        assert advised("newer-files-aside", prints(DEPLOY, watched), "shardwright import") == line
+    client = watched.at(watched.primary())
     client.mset({"k0": "since", "rewritten": "since"})
     assert "would add 3 missing keys" in prints(f"{line} --dry", watched)
     assert not client.exists("large")

@@ -19,6 +19,7 @@ BOTH = replace(IN_MEMORY, written=100, complete=100)
 """The times of the disk, with the history of the running server."""
 START = Start(50, ON_DISK)
 FILES = {"start": START, "aside": {"old": ON_DISK}, "reported": frozenset({"old"}), "replaced": frozenset({"older"})}
+FILES["newer"] = frozenset({"oldest"})
 DISK = Disk(position=ON_DISK, **FILES)
 MEMBER = Member("a:6379", SEAT, ON_DISK, **FILES)
 UNMOUNTED = {"unknown": "not mounted", "pending": True, "fenced": True, "late": True}

@@ -1,5 +1,7 @@
 """Reports the data files that servers keep aside. They expire only after a run has done that, and marked them.
 
+A set with writes that the shard lacks never gets that mark: a nightly deploy must not decide that they are lost.
+
 A run looks before its first change, because a restart replaces the record of the primary's start. It looks again for
 its proof, because the servers that it has started may have kept files, too.
 """
@@ -8,7 +10,7 @@ from __future__ import annotations
 
 import shlex
 import time
-from collections.abc import Collection, Iterable, Iterator, Mapping
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
 
 from shardwright.app.session import Session
@@ -25,36 +27,57 @@ from shardwright.platforms.hosts.platform import HostsPlatform
 from shardwright.platforms.survey_script import DiskVerb
 from shardwright.spec.model import Mode
 
+NEWER_FILES = "newer-files-aside"
+_STAYS = "They stay until you import them or delete their directory, or until the disk fills up"
+_EXPIRES = "The guard deletes the files 3 days after a deploy reports them, or when the disk fills up"
 
-def newer_files(shards: Iterable[ShardSurvey]) -> Iterator[Finding]:
-    """A warning for each set of files with writes that the primary has started without, or was promoted without."""
+
+def newer_files(shards: Iterable[ShardSurvey], known: Sequence[Finding] = ()) -> Iterator[Finding]:
+    """A warning for each set of files with writes that the shard lacks, unless `known` has one."""
+    sets: list[KeptSet] = []
     texts: dict[KeptSet, str] = {}
     for shard in shards:
-        for member in shard.replicas:
-            for path, position in member.aside.items():
-                if was_missed(position, shard.primary.loaded):
-                    texts[_set_of(member, path)] = (
-                        f"{shard.primary.name} has started from a stale disk. {member.name} keeps newer files in {path}"
-                    )
         for member in shard.members:
-            for path in sorted(member.replaced):
-                texts[_set_of(member, path)] = (
-                    f"{member.name} was replaced as a primary while it was cut off. It keeps its last writes in {path}"
-                )
+            for path, text in _newer_sets(shard, member, known).items():
+                sets.append(_set_of(member, path))
+                if not _is_named(member, path, known):
+                    texts[_set_of(member, path)] = text
     for kept, text in texts.items():
-        yield Finding("newer-files-aside", Severity.WARNING, kept.server, text, _hint(texts))
+        yield Finding(NEWER_FILES, Severity.WARNING, kept.server, text, _hint(sets, _STAYS))
+
+
+def _newer_sets(shard: ShardSurvey, member: Member, known: Sequence[Finding]) -> dict[str, str]:
+    """The words for each set of this member that has writes which the shard lacks, by its directory."""
+    primary, texts = shard.primary, {}
+    for path in sorted({*member.aside, *member.replaced}):
+        if path in member.replaced:
+            texts[path] = (
+                f"{member.name} was replaced as a primary while it was cut off. It keeps its last writes in {path}"
+            )
+        elif member is not primary and was_missed(member.aside[path], primary.loaded):
+            texts[path] = f"{primary.name} has started from a stale disk. {member.name} keeps newer files in {path}"
+        elif member is primary and _was_loaded(member.aside[path], primary):
+            continue  # this copy leads after all
+        # The primary has restarted or was replaced since a run has compared them.
+        elif path in member.newer or _is_named(member, path, known):
+            texts[path] = f"an earlier primary has started from a stale disk. {member.name} keeps newer files in {path}"
+    return texts
+
+
+def _is_named(member: Member, path: str, findings: Iterable[Finding]) -> bool:
+    warnings = (finding for finding in findings if finding.code == NEWER_FILES and finding.subject == member.name)
+    return any(warning.message.endswith(path) for warning in warnings)
 
 
 def _set_of(member: Member, path: str) -> KeptSet:
     return KeptSet(member.name, path.rpartition("/")[2])
 
 
-def _hint(sets: Iterable[KeptSet]) -> str:
+def _hint(sets: Iterable[KeptSet], lifetime: str) -> str:
     sources = " --from ".join(shlex.quote(str(kept)) for kept in sets)
     return (
         f"shardwright import {ENVIRONMENT} --from {sources}  adds the missing keys, also those that clients have deleted "
-        "since, and keeps all others. The guard deletes the files 3 days after a deploy reports them, "
-        "or when the disk fills up"
+        f"since, and keeps all others. {lifetime}"
     )
 
 
@@ -66,7 +89,7 @@ def may_keep_files(session: Session) -> bool:
 
 
 def report_files_aside(session: Session, *, marks: bool) -> tuple[Finding, ...]:
-    """The findings about files aside that the run does not have yet. With `marks`, the files may expire afterwards."""
+    """The findings about files aside that the run does not have yet. With `marks`, all but newer files may then expire."""
     if session.environment.spec.mode is Mode.STANDALONE:
         return ()
     disks = look_at_disks(session, [host.name for host in session.environment.spec.hosts])
@@ -74,14 +97,29 @@ def report_files_aside(session: Session, *, marks: bool) -> tuple[Finding, ...]:
         return ()
     with session.context() as context:
         shards = session.environment.mode.survey(context, lambda _: disks, time.time())
-    findings = [*newer_files(shards), *_uncompared_files(shards)]
-    members = [member for shard in shards if shard.primary.answers for member in shard.members]
-    unmarked = [member.seat for member in members if member.seat and member.aside.keys() - member.reported]
-    if marks and unmarked and session.installed is not None:
-        with suppress(ShardwrightError):  # then the files stay, and the next run reports them again
-            session.site.mark_disks(unmarked, DiskVerb.REPORTED)
+    findings = [*newer_files(shards, session.found), *_uncompared_files(shards, session.found)]
+    if marks and session.installed is not None:
+        for newer, seats in _marks_due(shards, session.found).items():
+            with suppress(ShardwrightError):  # then the files stay, and the next run reports them again
+                session.site.mark_disks(seats, DiskVerb.REPORTED, newer)
     known = {finding.message for finding in session.found}
     return tuple(finding for finding in findings if finding.message not in known)
+
+
+def _marks_due(shards: Iterable[ShardSurvey], known: Sequence[Finding]) -> dict[tuple[str, ...], list[Seat]]:
+    """The members with a set that lacks its mark, by the names of their newer sets."""
+    due: dict[tuple[str, ...], list[Seat]] = {}
+    for shard in shards:
+        if not shard.primary.answers:
+            continue  # nothing was compared
+        for member in shard.members:
+            newer = _newer_sets(shard, member, known).keys()
+            others = member.aside.keys() - newer
+            is_marked = others <= member.reported and member.aside.keys() & newer <= member.newer
+            if member.seat is not None and not is_marked:
+                names = tuple(_set_of(member, path).time for path in newer)
+                due.setdefault(names, []).append(member.seat)
+    return due
 
 
 def look_at_disks(session: Session, hosts: Collection[str]) -> Mapping[Seat, Disk]:
@@ -95,15 +133,16 @@ def look_at_disks(session: Session, hosts: Collection[str]) -> Mapping[Seat, Dis
     return look_over_ssh(session.environment, hosts)
 
 
-def _uncompared_files(shards: Iterable[ShardSurvey]) -> Iterator[Finding]:
+def _uncompared_files(shards: Iterable[ShardSurvey], known: Sequence[Finding]) -> Iterator[Finding]:
     """Name each new set that may be newer. After a failover or a second start, nothing shows what has replaced it."""
     for shard in shards:
         for member in shard.members:
+            judged = {*member.reported, *_newer_sets(shard, member, known)}
             for path, position in member.aside.items():
-                is_known = member is not shard.primary and was_missed(position, shard.primary.loaded)
-                if not (is_known or path in member.reported | member.replaced or _was_loaded(position, shard.primary)):
+                if path not in judged and not _was_loaded(position, shard.primary):
                     text = f"{member.name} keeps earlier files in {path}; if writes are missing, look for them there"
-                    yield Finding("shard-data", Severity.INFO, member.name, text, _hint([_set_of(member, path)]))
+                    hint = _hint([_set_of(member, path)], _EXPIRES)
+                    yield Finding("shard-data", Severity.INFO, member.name, text, hint)
 
 
 def _was_loaded(position: Position, primary: Member) -> bool:

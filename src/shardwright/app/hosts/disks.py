@@ -99,7 +99,7 @@ def set_aside(site: RunHosts, seats: Collection[Seat], *, with_identity: bool) -
     site.on_each(move)
 
 
-def mark_disks(site: RunHosts, seats: Collection[Seat], mark: DiskVerb) -> None:
+def mark_disks(site: RunHosts, seats: Collection[Seat], mark: DiskVerb, newer: Sequence[str]) -> None:
     """See `Site.mark_disks`."""
 
     def write(host: HostInspection) -> Iterable[ShardwrightError]:
@@ -108,7 +108,7 @@ def mark_disks(site: RunHosts, seats: Collection[Seat], mark: DiskVerb) -> None:
         if not verbs:
             return
         site.session.require_lock()
-        output = site.access.shell.change(host.spec, _script(blueprint, verbs), seconds=LOOK_SECONDS)
+        output = site.access.shell.change(host.spec, _script(blueprint, verbs, newer), seconds=LOOK_SECONDS)
         for one in verbs:
             if "marked" not in _lines_of(one, output.lines):
                 yield _unwritable(host.spec, f"{one.data} could not be marked for its guard", output)
@@ -138,11 +138,11 @@ def _unwritable(host: HostSpec, what: str, output: Output) -> ApplyError:
     return ApplyError("data-dir-unwritable", f"{subject(host)}: {what} ({words})", hint=hint)
 
 
-def _script(blueprint: Blueprint, verbs: dict[Instance, DiskVerb]) -> str:
+def _script(blueprint: Blueprint, verbs: dict[Instance, DiskVerb], arguments: Sequence[str] = ()) -> str:
     """Runs each verb as the user of the servers, side by side. Each line starts with the port of its server."""
     jobs = []
     for one, verb in verbs.items():
-        command = shlex.join(disk_command(verb, one.data, blueprint.engine.server, one.config))
+        command = shlex.join((*disk_command(verb, one.data, blueprint.engine.server, one.config), *arguments))
         output = f"$(as_user {command} </dev/null | sed 's/^/{one.endpoint.port} /')"
         # Each job passes on the output of those before it, so that no lines are mixed.
         jobs.append(f"""{{ output={output}; cat; printf '%s\\n' "$output"; }}""")

@@ -98,17 +98,17 @@ class Volumes:
         # They have refused to start, and would wait ever longer.
         self._await_end(self._delete_pods(names, gracePeriodSeconds=EMPTY_GRACE))
 
-    def mark(self, names: Collection[str], mark: DiskVerb) -> None:
+    def mark(self, names: Collection[str], mark: DiskVerb, newer: Sequence[str] = ()) -> None:
         """See `Site.mark_disks`. Between two starts of a container, another pod has to mount the volume."""
         self.session.require_lock()
         self._pods = read_pods(self.platform.api, self.platform.spec.name)
-        unmarked = [name for name in names if "marked" not in self._run(name, name, MarkVerb.LOOK, mark)]
+        unmarked = [name for name in names if "marked" not in self._run(name, name, MarkVerb.LOOK, mark, *newer)]
         if not unmarked or self._has_no_claims:
             return
         with self._mounted(unmarked) as mounts:
             for name, why in mounts.failures.items():
                 raise _not_moved(name, f"no pod could mount its volume: {why}")
-            self._change(mounts, MarkVerb.LOOK, mark)
+            self._change(mounts, MarkVerb.LOOK, mark, *newer)
 
     @property
     def _has_no_claims(self) -> bool:
@@ -217,17 +217,19 @@ class Volumes:
 
         return dict(zip(places, self.platform.api.run_parallel(survey, places), strict=True))
 
-    def _change(self, mounts: DiskPods, mark: MarkVerb, verb: DiskVerb | None) -> None:
+    def _change(self, mounts: DiskPods, mark: MarkVerb, verb: DiskVerb | None, *arguments: str) -> None:
         places = mounts.running
-        outputs = self.platform.api.run_parallel(lambda name: self._run(name, places[name], mark, verb), places)
+        outputs = self.platform.api.run_parallel(
+            lambda name: self._run(name, places[name], mark, verb, *arguments), places
+        )
         for name, lines in zip(places, outputs, strict=True):
             if "done" not in lines and "empty" not in lines:
                 raise _not_moved(name, _reason(lines))
 
-    def _run(self, name: str, place: str, mark: MarkVerb, verb: DiskVerb | None) -> list[str]:
+    def _run(self, name: str, place: str, mark: MarkVerb, verb: DiskVerb | None, *arguments: str) -> list[str]:
         """Run the script for the volume of the server `name` in the pod `place`."""
         api = self.platform.api
-        script = volume_script(self.platform.spec, f"{api.namespace}/{name}", mark, verb)
+        script = volume_script(self.platform.spec, f"{api.namespace}/{name}", mark, verb, *arguments)
         limit = LOOK_SECONDS + (CHECK_SECONDS if verb is DiskVerb.CHECK else 0)
         try:
             return PodStreams(api).script(place, script, CONNECT_SECONDS, limit)

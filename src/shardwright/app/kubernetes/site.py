@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from contextlib import closing, contextmanager
 from dataclasses import dataclass, field, replace
 from datetime import datetime
@@ -338,11 +338,11 @@ class PodSite:
             Volumes(self.platform, self.session).set_aside(names, with_identity=with_identity)
             self._has_data |= dict.fromkeys(names, False)
 
-    def mark_disks(self, seats: Collection[Seat], mark: DiskVerb) -> None:
+    def mark_disks(self, seats: Collection[Seat], mark: DiskVerb, newer: Sequence[str] = ()) -> None:
         """See `Site.mark_disks`."""
         from shardwright.app.kubernetes.disks import Volumes  # most runs don't need its imports
 
-        Volumes(self.platform, self.session).mark([seat.name for seat in seats], mark)
+        Volumes(self.platform, self.session).mark([seat.name for seat in seats], mark, newer)
 
     def data_shell(self, seat: Seat) -> DataShell:
         """See `Site.data_shell`."""

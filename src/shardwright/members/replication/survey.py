@@ -77,7 +77,8 @@ class Member:
         fenced: whether it is unknown because its machine is known to be off.
         uptime: seconds since the start of its server, if that answers.
         replicated: bytes that this server has received from primaries.
-        reported: the directories of `aside` that a run has reported.
+        reported: see `Disk.reported`.
+        newer: see `Disk.newer`.
         loaded: its last start in any role, unless it has copied another member since.
         waiting: why its guard keeps it down; empty if it does not.
         replaced: see `Disk.replaced`.
@@ -103,6 +104,7 @@ class Member:
     uptime: float = 0.0
     replicated: int = 0
     reported: frozenset[str] = frozenset()
+    newer: frozenset[str] = frozenset()
     loaded: Start | None = None
     waiting: str = ""
     replaced: frozenset[str] = frozenset()
@@ -166,6 +168,7 @@ def member_at(seat: Seat, answer: ServerAnswer | Silence, disk: Disk) -> Member:
         start=disk.start,
         aside=disk.aside,
         reported=disk.reported,
+        newer=disk.newer,
         replaced=disk.replaced,
     )
     if isinstance(answer, ServerAnswer):

@@ -43,12 +43,12 @@ def data_directory(spec: ClusterSpec) -> str:
     return f"{VOLUME}/{pods_of(spec).port}"
 
 
-def volume_script(spec: ClusterSpec, owner: str, mark: MarkVerb, verb: DiskVerb | None) -> str:
+def volume_script(spec: ClusterSpec, owner: str, mark: MarkVerb, verb: DiskVerb | None, *arguments: str) -> str:
     """The script for the volume of the pod `owner`, given as NAMESPACE/POD. It prints ``done`` if it has succeeded."""
     data, server = data_directory(spec), f"{engine_of(spec.engine.product.value).product}-server"
     commands: list[tuple[str, ...]] = [("sh", "-c", render("kubernetes/volume.sh.j2", {}), "sh", mark, data, owner)]
     if verb is not None:
-        commands.append(disk_command(verb, data, server, _SERVER_CONFIG, _data_settings(spec)))
+        commands.append((*disk_command(verb, data, server, _SERVER_CONFIG, _data_settings(spec)), *arguments))
     return " && ".join((*map(shlex.join, commands), "echo done"))
 
 

@@ -1,0 +1,125 @@
+"""Which sets of files aside a run names, and which it lets expire. The scripts are real, and run on a directory."""
+
+from __future__ import annotations
+
+import subprocess
+import time
+from contextlib import nullcontext
+from types import SimpleNamespace
+
+import pytest
+
+from shardwright.app.data_safety.files_aside import newer_files, report_files_aside
+from shardwright.members.replication.survey import Member, ShardSurvey
+from shardwright.model.disk import Position, Start
+from shardwright.model.seat import Seat
+from shardwright.platforms.survey_script import DiskVerb, disk_command
+from shardwright.server.disk_facts import parse_disk
+from shardwright.spec.model import Mode
+
+WRITTEN = 1_700_000_000
+STALE = Start(WRITTEN + 60, Position(WRITTEN - 60, history="ours", offset=100))
+"""A start of the primary with less than the set ``new`` has, and with more than ``old`` has."""
+RESTARTED = Start(WRITTEN + 600, Position(WRITTEN + 500, history="later", offset=9))
+WARNING = ("newer-files-aside", "new")
+
+
+class Shard:
+    """A primary, and a member with the sets ``old`` and ``new``."""
+
+    def __init__(self, data):
+        self.data, self.start, self.member_leads = data, STALE, False
+        for name, moment, offset in (("old", WRITTEN - 600, 50), ("new", WRITTEN, 200)):
+            (data / "aside" / name).mkdir(parents=True)
+            (data / "aside" / name / "facts").write_text(f"format 1\nrdb {moment} 254 {moment} {offset} ours\n")
+
+    def run(self, verb, *arguments):
+        command = (*disk_command(verb, str(self.data), "valkey-server"), *arguments)
+        return subprocess.run(command, capture_output=True, text=True, timeout=60, check=True).stdout.splitlines()
+
+    def disks(self, _stopped):
+        sent = time.time()
+        return {"b": parse_disk(self.run(DiskVerb.LOOK), str(self.data), sent=sent, received=time.time())}
+
+    def mark_disks(self, _seats, verb, newer):
+        assert self.run(verb, *newer) == ["marked"]
+
+    def survey(self, *_):
+        disk = self.disks(())["b"]
+        files = {"aside": disk.aside, "reported": disk.reported, "newer": disk.newer, "replaced": disk.replaced}
+        primary = {"answers": True, "loaded": self.start}
+        if self.member_leads:
+            return [ShardSurvey("cache", Member("b", Seat("b", "b"), **files, **primary), ())]
+        return [ShardSurvey("cache", Member("a", Seat("a", "a"), **primary), (Member("b", Seat("b", "b"), **files),))]
+
+    def report(self, *, marks=True, found=()):
+        """The code and the set of each finding of a run."""
+        environment = SimpleNamespace(spec=SimpleNamespace(mode=Mode.SENTINEL, hosts=()), mode=self)
+        session = SimpleNamespace(environment=environment, installed=self, site=self, context=nullcontext, found=found)
+        return [(one.code, one.hint.split()[4].split("/")[-1]) for one in report_files_aside(session, marks=marks)]
+
+    def expiring(self):
+        """The sets with the mark from which the guard counts its days."""
+        return {mark.parent.name for mark in self.data.glob("aside/*/reported")}
+
+
+@pytest.fixture
+def shard(tmp_path):
+    return Shard(tmp_path)
+
+
+def test_only_the_set_without_newer_writes_expires(shard):
+    assert shard.report() == [WARNING, ("shard-data", "old")]
+    assert shard.expiring() == {"old"}
+
+
+def test_verify_changes_no_file(shard):
+    assert WARNING in shard.report(marks=False)
+    assert shard.expiring() == set()
+    assert "newer" not in (shard.data / "aside/new/facts").read_text()
+
+
+@pytest.mark.parametrize("member_leads", [False, True], ids=["restart", "failover"])
+def test_a_newer_set_stays_when_the_primary_no_longer_shows_its_stale_start(shard, member_leads):
+    shard.report()
+    shard.start, shard.member_leads = RESTARTED, member_leads
+    assert shard.report() == [WARNING]
+    assert shard.expiring() == {"old"}
+
+
+def test_it_also_stays_if_the_run_that_has_found_it_restarts_the_primary(shard):
+    found = tuple(newer_files(shard.survey()))
+    shard.start = RESTARTED
+    assert shard.report(found=found) == [("shard-data", "old")]
+    assert shard.expiring() == {"old"}
+    assert shard.report() == [WARNING]
+
+
+def test_the_last_writes_of_a_replaced_primary_stay(shard):
+    (shard.data / "aside/new/replaced").touch()
+    shard.start = RESTARTED
+    assert WARNING in shard.report()
+    assert shard.expiring() == {"old"}
+
+
+def test_the_days_that_an_earlier_release_has_begun_are_taken_back(shard):
+    for name in ("old", "new"):
+        (shard.data / "aside" / name / "reported").touch()
+    assert shard.report() == [WARNING]
+    assert shard.expiring() == {"old"}
+
+
+def test_a_set_expires_once_its_member_leads_with_these_files(shard):
+    shard.report()
+    shard.start, shard.member_leads = Start(WRITTEN + 600, Position(WRITTEN, history="ours", offset=200)), True
+    assert shard.report() == []
+    assert shard.expiring() == {"old", "new"}
+    shard.start = RESTARTED
+    assert shard.report() == []
+
+
+def test_an_import_that_ends_during_a_run_still_lets_its_set_expire(shard):
+    for mark in ("reported", "imported"):
+        (shard.data / "aside/new" / mark).touch()
+    shard.mark_disks((), DiskVerb.REPORTED, ["new"])
+    assert shard.expiring() == {"old", "new"}
