@@ -7,7 +7,7 @@ from tests.kit.simulation.simulations import deploy
 from shardwright.app.environment import read, topology_of
 from shardwright.errors import PlanError
 from shardwright.members.run_context import RunContext
-from shardwright.modes.cluster.control.growth import growth_hazards
+from shardwright.modes.cluster.control.growth import growth_plan
 from shardwright.modes.cluster.control.run import preview_plan
 from shardwright.platforms.hosts.seats import seats_of
 
@@ -32,7 +32,7 @@ def forecast(cluster, spec):
     for server in new:
         cluster.kill(server)
     context = RunContext(cluster.transport(), cluster.clock)
-    hazards = growth_hazards(topology_of(spec), context, [server.seat.name for server in new])
+    hazards = growth_plan(topology_of(spec), context, [server.seat.name for server in new]).hazards
     for server in new:
         cluster.start(server)
     return hazards

@@ -20,6 +20,7 @@ def execute(session: Session, job: Job[JobStep]) -> None:
     plan, previews = job.plan(), session.request.dry
     if job.preview_needs_consent or not previews:
         _allowed(session, job, plan)
+    job.announce(plan)
     if previews:
         session.notes += [*map(_would, plan.steps), *job.remarks(plan)]
         session.pending = session.pending or bool(plan.steps)

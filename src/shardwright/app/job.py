@@ -70,6 +70,9 @@ class Job(ABC, Generic[JobStep]):
         """Whether a mode, or the job itself, reports the progress of this phase, and records what it sends."""
         return False
 
+    def announce(self, plan: Plan[JobStep]) -> None:
+        """If the plan comes to restarts or handovers, give these to `RunContext.announce`."""
+
     def remarks(self, plan: Plan[JobStep]) -> Iterable[str]:  # noqa: ARG002 - for jobs that have some
         """Lines for a preview, after the steps."""
         return ()

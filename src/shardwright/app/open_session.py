@@ -140,4 +140,5 @@ def session_of(request: Request, front_end: FrontEnd, environment: Environment, 
         wording=front_end.wording,
         records=front_end.records and not request.dry,
     )
+    session.announcements.warn = None if request.dry else session.warn
     return session

@@ -6,6 +6,7 @@ from shardwright.errors import ShardwrightError
 from shardwright.model.frozen import frozen
 from shardwright.model.placement import PlaceForecast, Placement
 from shardwright.model.plan import Plan
+from shardwright.model.report import Finding
 from shardwright.model.seat import Seat
 from shardwright.modes.mode import PlanPreview
 from shardwright.spec.memory_room import HostMemory
@@ -27,6 +28,7 @@ class Preview:
         recovery: the steps that let the newest copy of each shard lead. They come before the plan for the servers.
         down: the members that the run would skip.
         memories: what `maxmemory` as a share comes to; empty if it is a size.
+        warnings: what the run would announce before its first step.
     """
 
     placement: Placement
@@ -39,6 +41,7 @@ class Preview:
     recovery: Plan = Plan()
     down: frozenset[Seat] = frozenset()
     memories: tuple[HostMemory, ...] = ()
+    warnings: tuple[Finding, ...] = ()
 
     @property
     def changes(self) -> bool:

@@ -15,6 +15,7 @@ from shardwright.app.executor import execute
 from shardwright.app.hosts.run_hosts import HostChange, RunHosts
 from shardwright.app.job import Job
 from shardwright.app.session import Session
+from shardwright.members.run_context import RunContext
 from shardwright.model.plan import Hazard, Phase, Plan, Step
 from shardwright.model.progress import PhaseProgress
 from shardwright.modes.mode import Maintenance
@@ -52,8 +53,12 @@ class _Remounting(Job[RemountStep]):
     preview_needs_consent = False
 
     @cached_property
+    def _context(self) -> RunContext:
+        return self.connections.enter_context(self.session.context())
+
+    @cached_property
     def _servers(self) -> Maintenance:
-        return self.session.mode.maintenance(self.connections.enter_context(self.session.context()))
+        return self.session.mode.maintenance(self._context)
 
     def plan(self) -> Plan[RemountStep]:
         hosts = self.hosts.included
@@ -88,6 +93,10 @@ class _Remounting(Job[RemountStep]):
 
     def delegates(self, phase: Phase[RemountStep]) -> bool:
         return phase in self._failovers.phases
+
+    def announce(self, plan: Plan[RemountStep]) -> None:  # noqa: ARG002 - as in `Job`
+        if self._failovers.steps:
+            self._context.announce(self._failovers.steps)
 
     def remarks(self, plan: Plan[RemountStep]) -> Iterable[str]:
         return [f"needs --allow {hazard.code}: {hazard.message}" for hazard in plan.hazards]

@@ -172,6 +172,11 @@ def run_stages(session: Session, stages: Iterable[Stage]) -> Outcome:
         raise
     proof, preview = session.proof, session.preview
     record = run_record.write(session, proof) if session.records else None
+    warnings = tuple(session.announcements.findings) if session.request.dry else ()
+    if preview is not None:
+        preview = replace(preview, warnings=warnings)
+    else:
+        session.notes += [f"warning: {finding.text}" for finding in warnings]
     if preview is not None:
         changed = preview.changes
     elif record is not None:

@@ -72,6 +72,8 @@ def _unfinished(session: Session, report: Report | None) -> RunRecord:
     """The record with all that the session knows. Only how the run has ended is missing."""
     environment, platform = session.environment, session.platform
     warnings = [f"{problem.path}: {problem.found} [{problem.code}]" for problem in environment.warnings]
+    if report is None:  # otherwise they are among its findings
+        warnings += [session.worded(finding.text) for finding in session.announcements.findings]
     return RunRecord(
         run_id=session.run_id,
         cluster=environment.spec.name,

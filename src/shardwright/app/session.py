@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import socket
 import time
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Sequence
 from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass, field, replace
 from datetime import UTC, datetime
@@ -18,6 +18,7 @@ from shardwright.adapters import run_metadata
 from shardwright.adapters.bounded_stream import Connect
 from shardwright.adapters.clock import RealClock
 from shardwright.adapters.tls_stream import TlsConnector
+from shardwright.app.announcements import Announcements
 from shardwright.app.environment import Environment
 from shardwright.app.request import Request
 from shardwright.app.site import Site
@@ -30,6 +31,7 @@ from shardwright.members.security.control.password_rotation import Rotation
 from shardwright.model.hazard_kind import HazardKind
 from shardwright.model.login import Login
 from shardwright.model.option_words import Wording
+from shardwright.model.plan import Step
 from shardwright.model.progress import Progress, no_progress
 from shardwright.model.report import Finding, Report
 from shardwright.model.run import RunRecord
@@ -74,6 +76,7 @@ class Session:
         started: when the run started, in seconds since 1970.
         run_id: the run's ID, also in its record.
         found: findings of earlier stages, for the report.
+        announcements: what the run has said about its plans. A preview shows it, and the report has it.
         steps: what the run has done to the servers.
         proof: the result of the verification, once there is one.
         preview: what a deploy would do, once a dry run has found that out.
@@ -102,6 +105,7 @@ class Session:
     started: float = field(default_factory=time.time)
     run_id: str = ""
     found: tuple[Finding, ...] = ()
+    announcements: Announcements = field(default_factory=Announcements)
     steps: PhaseRecord = field(default_factory=PhaseRecord)
     proof: RunResult | None = None
     preview: Preview | None = None
@@ -257,7 +261,13 @@ class Session:
                 large_keys=self.large_keys,
                 guarded=self._is_guarded,
                 is_starting=self.platform.is_starting,
+                announcer=self._announce,
             )
+
+    def _announce(self, steps: Sequence[Step], context: RunContext) -> None:
+        servers, sharded = self.environment.servers, self.environment.spec.mode.sharded
+        seats = [seat for seat in (*servers.nodes, *servers.spares) if seat not in self.down]
+        self.announcements.add(steps, seats, context, sharded=sharded)
 
     @property
     def _is_guarded(self) -> bool:

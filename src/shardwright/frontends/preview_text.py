@@ -50,6 +50,8 @@ def preview_text(seen: Preview, *, full: bool = False) -> str:
         parts.append(servers_awaited(seen.placement))
     if seen.down:
         parts.append(f"down and behind, and not in this plan: {listed(sorted(seen.down))}\n")
+    if seen.warnings:
+        parts.append("".join(f"warning: {finding.text}\n" for finding in seen.warnings))
     return "\n".join(parts)
 
 
@@ -66,8 +68,23 @@ def preview_json(seen: Preview) -> dict[str, Any]:
     around["missing"] = [seat.name for seat in sorted(seen.down)]
     if seen.memories:
         around["maxmemory"] = {memory.host: memory.maxmemory for memory in seen.memories}
+    around["warnings"] = warnings_json(seen)
     recovery = [str(step) for step in seen.recovery.steps]
     return {**planned, "empty": nothing, **around, "hosts": hosts_json(seen.places), "recovery": recovery}
+
+
+def warnings_json(seen: Preview) -> list[dict[str, str]]:
+    """The warnings of the preview, with the keys of a report's findings."""
+    return [
+        {
+            "code": one.code,
+            "severity": one.severity.value,
+            "subject": one.subject,
+            "message": one.message,
+            "hint": one.hint,
+        }
+        for one in seen.warnings
+    ]
 
 
 def _settled(seen: Preview) -> bool:

@@ -13,7 +13,7 @@ from shardwright.members.replication.key_watch import KeyWatch
 from shardwright.members.security.control.password_rotation import Rotation
 from shardwright.model.drift import Drift
 from shardwright.model.frozen import frozen
-from shardwright.model.plan import Phase, steps_of
+from shardwright.model.plan import Phase, Step, steps_of
 from shardwright.model.progress import Progress, no_progress
 from shardwright.model.report import Finding
 from shardwright.model.seat import Seat
@@ -58,6 +58,7 @@ class RunContext:
         after_phase: see `PhaseFrame`.
         guarded: whether guards are known to have started all servers. They undo some settings that a killed run leaves.
         is_starting: see `Platform.is_starting`.
+        announcer: see `announce`.
     """
 
     transport: Transport
@@ -84,6 +85,7 @@ class RunContext:
     after_phase: Callable[[Phase], object] | None = None
     guarded: bool = True
     is_starting: Callable[[], bool] = bool
+    announcer: Callable[[Sequence[Step], RunContext], object] | None = None
 
     @property
     def restarts(self) -> bool:
@@ -94,6 +96,11 @@ class RunContext:
     def frame(self) -> PhaseFrame:
         """The frame in which this run carries out a phase."""
         return PhaseFrame(self.require_lock, self.progress, self.record, self.after_phase)
+
+    def announce(self, steps: Sequence[Step]) -> None:
+        """Warn of what clients will notice of these steps. Call it before the first of them is taken."""
+        if self.announcer is not None and steps:
+            self.announcer(steps, self)
 
     def extend_while_starting(self, wait: Wait) -> None:
         """Let the limit of a wait for silent servers count from the end of their start."""

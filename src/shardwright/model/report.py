@@ -33,6 +33,11 @@ class Finding:
     message: str
     hint: str = ""
 
+    @property
+    def text(self) -> str:
+        """The message, the code and the hint, for a warning outside a report."""
+        return f"{self.message} [{self.code}]" + (f"\n  hint: {self.hint}" if self.hint else "")
+
 
 @frozen
 class MemberRow:

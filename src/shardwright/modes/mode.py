@@ -173,8 +173,8 @@ class Mode(Protocol):
     def obstacle_without(self, context: RunContext) -> Obstacle | None:
         """Why a run can't go on without `context.down`; None if it can. It looks once, and only at the others."""
 
-    def growth_hazards(self, context: RunContext, new: Collection[str]) -> tuple[Hazard, ...]:
-        """The hazards that the plan will have once the processes with the names in `new` run. Changes nothing.
+    def growth_plan(self, context: RunContext, new: Collection[str]) -> Plan:
+        """What the plan will be once the processes with the names in `new` run. Changes nothing.
 
         Empty if a member is down: its repair must not wait for a guess. Raises the errors of `preview_plan`.
         """

@@ -33,6 +33,8 @@ from shardwright.report.text import (
 )
 
 _STYLES = {Severity.ERROR: "bold red", Severity.WARNING: "yellow", Severity.INFO: "blue", Severity.OK: "green"}
+CLIENTS_AFFECTED = "clients-affected"
+"""The code of the warnings that a run has printed before it acted."""
 BRIEF_ROWS = 6
 BRIEF_REPEATS = 2
 BRIEF_LINES = 14
@@ -58,8 +60,9 @@ def report_table(
     rows = sum(max(1, len(shard.replicas)) for shard in report.shards) if report is not None else 0
     severities = GRAVEST_FIRST[1:-1] if compared else GRAVEST_FIRST[:-1]
     findings = [finding for severity in severities for finding in of_severity(report, severity)] if report else []
+    findings = _with_reminder(findings)
     findings = list(_one_of_each_code(findings)) if brief else findings
-    warnings = other_warnings(report, run)
+    warnings = [warning for warning in other_warnings(report, run) if f"[{CLIENTS_AFFECTED}]" not in warning]
     remarks = [*map(_finding, findings), *map(_warning, warnings)]
     has_table = rows > 0 and not compared and not (brief and rows > BRIEF_ROWS)
     if brief and not run.changed:
@@ -79,6 +82,14 @@ def report_table(
         _print(console, Text(changes_line(run)))
     style = _VERDICT_STYLES.get(shown_verdict(report, run), "bold red")
     _print(console, Text(verdict_line(report, run), style=style))
+
+
+def _with_reminder(findings: Sequence[Finding]) -> list[Finding]:
+    """The run has printed its warnings about clients before it acted. One line takes their place."""
+    others = [finding for finding in findings if finding.code != CLIENTS_AFFECTED]
+    if kinds := [finding.subject for finding in findings if finding.code == CLIENTS_AFFECTED]:
+        others.append(Finding(CLIENTS_AFFECTED, Severity.WARNING, "see above, or the report", ", ".join(kinds)))
+    return others
 
 
 def _one_of_each_code(findings: Iterable[Finding]) -> Iterator[Finding]:

@@ -61,9 +61,9 @@ def test_a_new_server_takes_the_place_of_the_primary_only_if_that_is_down(machin
         with machine.context() as given:
             context = replace(given, supervisor=None)
             with pytest.raises(PlanError, match="primary-foreign"):
-                mode.growth_hazards(context, new)
+                mode.growth_plan(context, new)
             machine.kill(primary)
-            assert mode.growth_hazards(context, new) == ()
+            assert mode.growth_plan(context, new).hazards == ()
 
 
 @releases("redis-7.0", long=("valkey-9.1",))

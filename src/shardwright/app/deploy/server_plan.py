@@ -47,6 +47,7 @@ def plan(session: Session, *, restarts: bool = True) -> PlanPreview:
     session.find_servers()
     with session.context() as context:
         servers = session.mode.preview_plan(context if restarts else replace(context, supervisor=None, guarded=False))
+        context.announce(servers.made.steps)
     loses_shard = any(hazard.code == HazardKind.LOSES_SHARD for hazard in servers.made.hazards)
     if loses_shard and (refusal := session.platform.unreached_data()):
         raise refusal
@@ -93,9 +94,11 @@ def check_plan(session: Session, supervisor: Supervisor | None, *, knows_options
             restart = context.restart and knows_options
             expected = replace(context, supervisor=supervisor, restart=restart, deep=False)
             if new := session.site.new_processes():
-                hazards = session.mode.growth_hazards(expected, new)
+                coming = session.mode.growth_plan(expected, new)
             else:
-                hazards = session.mode.preview_plan(expected).made.hazards
+                coming = session.mode.preview_plan(expected).made
+            if session.request.dry:  # it has no other plan while the new servers are missing
+                context.announce(coming.steps)
     except ShardwrightError as error:
         if error.code in _LASTING and not error.may_pass:
             raise
@@ -104,7 +107,7 @@ def check_plan(session: Session, supervisor: Supervisor | None, *, knows_options
             with suppress(ObservationError):  # the run waits for these servers, and asks then
                 check_upgrade(session, upgraded)
         return
-    refusal = missing_consent(hazards, (*session.request.allow, *_OF_INCIDENTS), "the plan")
+    refusal = missing_consent(coming.hazards, (*session.request.allow, *_OF_INCIDENTS), "the plan")
     if refusal is not None and knows_options:
         raise refusal
 

@@ -45,7 +45,7 @@ def prove(
         findings += session.installed.outside_findings(replace(result.report, findings=findings))
     if surveyed and session.installed is not None:
         findings += report_files_aside(session, marks=True)
-    findings += tuple(_new_ca(session, result.report))
+    findings += (*_new_ca(session, result.report), *session.announcements.findings)
     report = with_missing_keys(session, replace(result.report, findings=findings), restored=restored, surveyed=surveyed)
     if causes:
         with session.context() as context:

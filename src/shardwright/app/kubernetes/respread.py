@@ -15,8 +15,9 @@ from shardwright.app.data_safety import recovery
 from shardwright.app.job import Job, PlatformStep
 from shardwright.app.session import Session
 from shardwright.model.frozen import frozen
-from shardwright.model.plan import Phase, Plan
+from shardwright.model.plan import Phase, Plan, Restart
 from shardwright.model.progress import PhaseProgress, reporting
+from shardwright.model.seat import Seat
 from shardwright.platforms.kubernetes.control.client.api import Object, if_allowed
 from shardwright.platforms.kubernetes.control.failures.displaced import displaced, unmark_displaced
 from shardwright.platforms.kubernetes.control.failures.lost_nodes import read_volume
@@ -76,6 +77,12 @@ class Respread(Job[MoveReplica]):
             return Plan()
         self._primaries = self._find_primaries()
         return Plan(tuple(Phase("spread the pods", (move,)) for move in layout.moves(self._primaries)))
+
+    def announce(self, plan: Plan[MoveReplica]) -> None:
+        """See `Job.announce`."""
+        if restarts := [Restart(Seat(move.pod.name, move.pod.node), "it moves") for move in plan.steps]:
+            with self.session.context() as context:
+                context.announce(restarts)
 
     def delegates(self, phase: Phase[MoveReplica]) -> bool:  # noqa: ARG002 - as in `Job`
         """The mode reports how the replica joins."""

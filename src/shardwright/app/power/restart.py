@@ -44,6 +44,7 @@ def preview_restart(session: Session) -> None:
     """Keep the plan in the session, with the consents that it lacks. Changes nothing."""
     with _context(session) as context:
         servers = _plan(session, context)
+        context.announce(servers.made.steps)
     if refusal := missing_consent(servers.made.hazards, context.allowed, "the restart"):
         refusal.reword(session.worded)
     session.preview = Preview(session.mode.placement, (), servers, refusal, down=session.down)

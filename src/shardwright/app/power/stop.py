@@ -33,7 +33,7 @@ from shardwright.members.settings.server_configuration import STOP_SECONDS
 from shardwright.model.frozen import frozen
 from shardwright.model.hazard_kind import HazardKind
 from shardwright.model.option_words import ENVIRONMENT
-from shardwright.model.plan import Hazard, Phase, Plan
+from shardwright.model.plan import Hazard, Phase, Plan, Restart
 from shardwright.model.process import seat_name
 from shardwright.model.progress import PhaseProgress
 from shardwright.model.seat import Seat
@@ -183,6 +183,9 @@ class _Stopping(Job[StopStep]):
             # The Sentinels have just ended. They may have begun a failover.
             return self._plan_servers()
         return super().rest(plan)
+
+    def announce(self, plan: Plan[StopStep]) -> None:  # noqa: ARG002 - as in `Job`
+        self.context.announce([Restart(seat, "it stops") for seat in self._servers])
 
     def remarks(self, plan: Plan[StopStep]) -> Iterable[str]:
         return () if plan.steps else (f"nothing of {self.session.environment.spec.name} runs",)

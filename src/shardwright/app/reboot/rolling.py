@@ -35,7 +35,7 @@ from shardwright.members.replication.sync_memory import require_sync_memory
 from shardwright.members.replication.unsaved_copies import unsaved
 from shardwright.members.run_context import RunContext
 from shardwright.model.frozen import frozen
-from shardwright.model.plan import Failover, Hazard, Phase, Plan, Until
+from shardwright.model.plan import Failover, Hazard, Phase, Plan, Restart, Until
 from shardwright.model.progress import PhaseProgress
 from shardwright.model.reboot import BootState, Note, Turn
 from shardwright.model.seat import Seat
@@ -156,6 +156,7 @@ class RollingReboot(Job[RebootStep]):
     _host: str = ""
     """The host whose turn it is; empty between turns."""
     _checks: dict[str, _Check] = field(default_factory=dict)
+    _seats: Sequence[Seat] = ()
     _failovers_in_a_row: int = 0
     subject = "the reboot"
 
@@ -169,12 +170,13 @@ class RollingReboot(Job[RebootStep]):
         if not self.due and not self.turns:
             return Plan()
         groups = self.servers.look()
+        self._seats = [member.seat for group in groups for member in group.members]
         require_stranded_first(groups, self.due)
         if not self.task.patches:  # nothing will bring another engine
             for name in sorted(stranded_hosts(groups).intersection(self.due)):
                 require_readable(groups, name, *self.machines[name].engine())
         hazards = [hazard for name in self.due for hazard in downtime_hazards(groups, name)]
-        hazards += self._last_copy_hazards(groups)
+        hazards += self._last_copy_hazards()
         hazards += self._buffer_hazards(groups)
         mode_hazards = self.servers.hazards(self.due)
         self.context.keys.allow(hazards)
@@ -214,6 +216,13 @@ class RollingReboot(Job[RebootStep]):
     def delegates(self, phase: Phase[RebootStep]) -> bool:
         """See `Job.delegates`: the mode carries out failovers."""
         return any(isinstance(step, HandOver | Spread) for step in phase.steps)
+
+    def announce(self, plan: Plan[RebootStep]) -> None:
+        """See `Job.announce`."""
+        hosts = {step.host for step in plan.steps if isinstance(step, Reboot | RestartReplaced)}
+        restarts = [Restart(seat, "its host reboots") for seat in self._seats if seat.host in hosts]
+        failovers = [step.failover for step in plan.steps if isinstance(step, HandOver | Spread)]
+        self.context.announce([*failovers, *restarts])
 
     def finish(self) -> None:
         """If the deployment is healthy, remove the notes, so that the next run starts over."""
@@ -319,8 +328,8 @@ class RollingReboot(Job[RebootStep]):
                 failovers = [step.failover for step in phase.steps if isinstance(step, HandOver)]
                 require_readable(after(groups, failovers), self._host, check.product, check.version)
 
-    def _last_copy_hazards(self, groups: Sequence[Group]) -> Iterator[Hazard]:
-        supervisor, seats = self.context.supervisor, [member.seat for group in groups for member in group.members]
+    def _last_copy_hazards(self) -> Iterator[Hazard]:
+        supervisor, seats = self.context.supervisor, self._seats
         losses = storage_losses(supervisor.started()) if supervisor is not None else {}
         for name in self.due:
             stopping = [seat for seat in seats if seat.host == name]

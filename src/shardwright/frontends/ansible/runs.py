@@ -24,6 +24,7 @@ from shardwright.frontends.ansible.members import PlayCluster
 from shardwright.frontends.ansible.play import Play
 from shardwright.frontends.ansible.results import Result, outside
 from shardwright.frontends.outcome_text import show_outcome
+from shardwright.frontends.preview_text import warnings_json
 from shardwright.model.option_words import Wording, for_ansible
 from shardwright.model.progress import no_progress
 from shardwright.model.report import Severity
@@ -182,6 +183,8 @@ def _of_preview(outcome: Outcome) -> Result:
     if (preview := outcome.preview) is None:
         return {}
     result: Result = {"done": [f"{place.place}: {change}" for place in preview.places for change in place.changes]}
+    if preview.warnings:  # Ansible would print a key `warnings` a second time
+        result["findings"] = warnings_json(preview)
     if preview.servers is not None:
         plan = preview.servers.made
         result["fingerprint"] = plan.fingerprint

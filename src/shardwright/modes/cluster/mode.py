@@ -11,7 +11,7 @@ from dataclasses import replace
 from typing import TYPE_CHECKING
 
 from shardwright.model.frozen import frozen
-from shardwright.model.plan import Hazard, Phase
+from shardwright.model.plan import Hazard, Phase, Plan
 from shardwright.model.process import SERVER, Process
 from shardwright.model.report import Finding, Report
 from shardwright.model.saved_plan import SavedPlan
@@ -102,11 +102,11 @@ class ClusterMode:
         require_apart(self.topology)
         return preview_plan(self._reached(context), context)
 
-    def growth_hazards(self, context: RunContext, new: Collection[str]) -> tuple[Hazard, ...]:
-        """See `Mode.growth_hazards`."""
-        from shardwright.modes.cluster.control.growth import growth_hazards
+    def growth_plan(self, context: RunContext, new: Collection[str]) -> Plan:
+        """See `Mode.growth_plan`."""
+        from shardwright.modes.cluster.control.growth import growth_plan
 
-        return growth_hazards(self._reached(context), context, new)
+        return growth_plan(self._reached(context), context, new)
 
     def upgrade_hazards(self, context: RunContext, restarted: Collection[Seat]) -> tuple[Hazard, ...]:
         """See `Mode.upgrade_hazards`."""

@@ -189,6 +189,7 @@ def _phases(outcome: Outcome, made: Plan, known: RestartNeeds, context: RunConte
         context.keys.allow(made.hazards)
         if made.empty:
             return
+        context.announce(made.steps)
         phase = made.phases[0]
         if phase.until in (Until.MOVED, Until.CLOSED):
             keys_counted = False

@@ -1,4 +1,4 @@
-"""`growth_hazards`: the hazards of a deploy that adds servers, found before these are installed. Read-only.
+"""`growth_plan`: the plan of a deploy that adds servers, made before these are installed. Read-only.
 
 The plan is made as if the new servers ran already, each empty and alone. They count as using no memory, so this finds no
 hazard that the real plan lacks.
@@ -11,7 +11,7 @@ from dataclasses import replace
 
 from shardwright.members.replication.control.copy_buffers import with_buffer_hazards
 from shardwright.members.run_context import RunContext
-from shardwright.model.plan import Hazard
+from shardwright.model.plan import Plan
 from shardwright.model.seat import Seat
 from shardwright.model.servers import settings_on
 from shardwright.modes.cluster.control.migration.move_hazards import with_move_hazards
@@ -29,15 +29,15 @@ from shardwright.server.load import ServerLoad
 from shardwright.waiting import Wait
 
 
-def growth_hazards(topology: Topology, context: RunContext, new: Collection[str]) -> tuple[Hazard, ...]:
-    """See `Mode.growth_hazards`."""
+def growth_plan(topology: Topology, context: RunContext, new: Collection[str]) -> Plan:
+    """See `Mode.growth_plan`."""
     rotation = context.rotation
     if rotation is not None and rotation.security.closed:
         logins = rotation.survey([seat for seat in (*topology.nodes, *topology.spares) if seat.name not in new])
         context = replace(context, transport=rotation.transport_with_working_logins(logins), closing=logins.open)
     state = _state_without_losses(topology, context, new)
     if state is None:
-        return ()
+        return Plan()
     topology, needs = restart_needs(topology, state, context.supervisor, context.transport)
 
     example = next(iter(state.views.values()))
@@ -53,7 +53,7 @@ def growth_hazards(topology: Topology, context: RunContext, new: Collection[str]
 
     growth = plan(topology, needs.add(topology, state) if context.restarts else state)
     growth = with_move_hazards(growth, topology, state, context)
-    return with_buffer_hazards(growth, state.views, state.data_of, topology.settings, context).hazards
+    return with_buffer_hazards(growth, state.views, state.data_of, topology.settings, context)
 
 
 def _state_without_losses(topology: Topology, context: RunContext, new: Collection[str]) -> ClusterState | None:

@@ -238,6 +238,7 @@ def keep_majority(topology: Topology, context: RunContext) -> None:
         if not links or differing_replicas(links, context):
             return
         refuse_replicas_without_keys(state, Plan(phases[:1]))
+        context.announce([*steps_of(phases)])
         runner.carry_out(phases[0], state, last=False)
         state = wait_until_whole(topology, await_views(topology, context), context)
         refresh_time_series(state, context)

@@ -123,6 +123,7 @@ def converge(topology: Topology, context: RunContext, saved_plan: SavedPlan | No
             hint = "something else changes this deployment at the same time; stop it and run again"
             raise ApplyError("does-not-converge", text, hint=hint)
         refuse_restart_without_modules(topology, made.phases[:1], state.servers, context.transport)
+        context.announce(made.steps)
         runner.carry_out(made.phases[0], state)
         state = await_settled(topology, context, repairing=bool(unsettled(state)))
         copied = {step.node for step in made.phases[0].steps if isinstance(step, ForceFullResync)}

@@ -1,4 +1,4 @@
-"""`growth_hazards`: the hazards of a deploy that adds servers, found before these are installed. Read-only.
+"""`growth_plan`: the plan of a deploy that adds servers, made before these are installed. Read-only.
 
 The plan is made as if they ran already: each new server as an empty replica, each new Sentinel without a primary.
 """
@@ -10,7 +10,7 @@ from dataclasses import replace
 
 from shardwright.members.replication.control.copy_buffers import with_buffer_hazards
 from shardwright.members.run_context import RunContext
-from shardwright.model.plan import Hazard
+from shardwright.model.plan import Plan
 from shardwright.model.seat import Seat
 from shardwright.model.servers import settings_on
 from shardwright.modes.sentinel.control import sentinel_passwords
@@ -22,15 +22,15 @@ from shardwright.modes.sentinel.topology import Topology
 from shardwright.waiting import Wait
 
 
-def growth_hazards(topology: Topology, context: RunContext, new: Collection[str]) -> tuple[Hazard, ...]:
-    """See `Mode.growth_hazards`."""
+def growth_plan(topology: Topology, context: RunContext, new: Collection[str]) -> Plan:
+    """See `Mode.growth_plan`."""
     context = sentinel_passwords.forecast(topology, context).context
     state = _state_with_primary(topology, context)
     if state is None:
-        return ()
+        return Plan()
     topology, state, needs = restart_needs(topology, state, context)
     if not state.servers:
-        return ()
+        return Plan()
     if context.restarts:
         state = needs.add(topology, state)
 
@@ -44,7 +44,7 @@ def growth_hazards(topology: Topology, context: RunContext, new: Collection[str]
         else:
             sentinels[seat] = SentinelView(tilt=False, names=frozenset(), watch=None)
     growth = plan(topology, replace(state, servers=servers, sentinels=sentinels, silences=silences))
-    return with_buffer_hazards(growth, servers, lambda _: topology.name, topology.settings, context).hazards
+    return with_buffer_hazards(growth, servers, lambda _: topology.name, topology.settings, context)
 
 
 def _state_with_primary(topology: Topology, context: RunContext) -> State | None:

@@ -133,4 +133,5 @@ def return_to_primary_zone(topology: Topology, context: RunContext) -> None:
     maintenance = SentinelMaintenance(topology, context)
     for step in maintenance.spread(maintenance.look()):
         if not differing_replicas({step.node: step.primary}, context):
+            context.announce([step])
             maintenance.fail_over(step)

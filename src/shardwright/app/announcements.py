@@ -1,0 +1,67 @@
+"""`Announcements`: what the steps of a plan mean for the clients, said before the first step is taken.
+
+All verbs use it, in previews and in runs. A run plans again after each phase, but gives each warning once.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Sequence
+from dataclasses import dataclass, field
+from typing import TYPE_CHECKING
+
+from shardwright.members.run_context import RunContext
+from shardwright.model.plan import Step
+from shardwright.model.report import Finding
+from shardwright.model.seat import Seat
+from shardwright.ports import Transport
+
+if TYPE_CHECKING:
+    from shardwright.members.clients.usage import Usage
+
+
+@dataclass
+class Announcements:
+    """The warnings of one run about its plans.
+
+    Attributes:
+        warn: prints a warning; None in a preview, which shows them below its plan.
+        findings: the warnings so far.
+    """
+
+    warn: Callable[[str], object] | None = None
+    findings: list[Finding] = field(default_factory=list)
+    _usages: dict[Seat, Usage] | None = None
+
+    def add(self, steps: Sequence[Step], servers: Sequence[Seat], context: RunContext, *, sharded: bool) -> None:
+        """Judge the steps of a plan, and give the warnings that are new."""
+        known = {(finding.code, finding.subject) for finding in self.findings}
+        for finding in self._about_clients(steps, servers, context, sharded=sharded):
+            if (finding.code, finding.subject) in known:
+                continue
+            self.findings.append(finding)
+            if self.warn is not None:
+                self.warn(finding.text)
+
+    def _about_clients(
+        self, steps: Sequence[Step], servers: Sequence[Seat], context: RunContext, *, sharded: bool
+    ) -> list[Finding]:
+        """Steps that clients can't notice cost no round trip, and a run without steps none of these imports."""
+        from shardwright.members.clients.control.read_usage import read_usage
+        from shardwright.members.clients.disruption import disruption_of
+        from shardwright.members.clients.warnings import client_warnings
+
+        disruption = disruption_of(steps, servers)
+        if not disruption:
+            return []
+        # Only the first look counts: a restart resets the statistics, and drives the clients away.
+        if self._usages is None:
+            self._usages = read_usage(servers, _with_working_logins(servers, context))
+        return client_warnings(disruption, self._usages, sharded=sharded)
+
+
+def _with_working_logins(servers: Sequence[Seat], context: RunContext) -> Transport:
+    """In a preview, the servers may not have the password of `cluster.yml` yet."""
+    rotation = context.rotation
+    if rotation is None or not rotation.security.closed:
+        return context.transport
+    return rotation.transport_with_working_logins(rotation.survey(servers))

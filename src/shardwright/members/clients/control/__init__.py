@@ -1,0 +1,1 @@
+"""Asks the servers how their clients use them."""

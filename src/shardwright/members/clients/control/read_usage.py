@@ -1,0 +1,48 @@
+"""`read_usage`: asks the servers how applications use them, in two round trips. Read-only.
+
+The first reply has a fixed size. It tells whether the lists of clients and channels are short enough to ask for.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection
+from dataclasses import replace
+
+from shardwright.members.clients.usage import Usage, may_list_channels, may_list_clients
+from shardwright.model.seat import Seat
+from shardwright.model.slots import slot_of
+from shardwright.model.wire import Command, Silence
+from shardwright.ports import Transport
+from shardwright.server.replies import parse_fields, text_of
+
+TIMEOUT = 3.0
+_INFO: Command = ("INFO", "clients", "memory", "stats", "replication", "commandstats")
+_CLIENTS: Command = ("CLIENT", "LIST")
+_CHANNELS: Command = ("PUBSUB", "SHARDCHANNELS")
+
+
+def read_usage(servers: Collection[Seat], transport: Transport) -> dict[Seat, Usage]:
+    """The usage of each server that answers. Plans and proofs report those that don't."""
+    usages: dict[Seat, Usage] = {}
+    questions: dict[Seat, list[Command]] = {}
+    for seat, answer in transport.ask(dict.fromkeys(servers, (_INFO,)), timeout=TIMEOUT).items():
+        if isinstance(answer, Silence) or not isinstance(answer[0], bytes):
+            continue
+        info = parse_fields(text_of(answer[0]))
+        usages[seat] = Usage.of(info)
+        if may_list_clients(info):
+            questions.setdefault(seat, []).append(_CLIENTS)
+        if may_list_channels(info):
+            questions.setdefault(seat, []).append(_CHANNELS)
+
+    for seat, answer in transport.ask(questions, timeout=TIMEOUT).items():
+        if isinstance(answer, Silence):
+            continue
+        replies = dict(zip(questions[seat], answer, strict=True))
+        # A refused or renamed command leaves the counts of INFO.
+        if isinstance(clients := replies.get(_CLIENTS), bytes):
+            usages[seat] = usages[seat].with_clients(text_of(clients))
+        if isinstance(channels := replies.get(_CHANNELS), list):
+            slots = tuple(slot_of(channel) for channel in channels if isinstance(channel, bytes))
+            usages[seat] = replace(usages[seat], channel_slots=slots)
+    return usages

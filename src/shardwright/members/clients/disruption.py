@@ -1,0 +1,58 @@
+"""`Disruption`: those effects of a plan's steps that clients can notice. Pure; for both modes."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterable
+
+from shardwright.model.frozen import frozen
+from shardwright.model.plan import Failover, ForceFullResync, Meet, Reset, Restart, Step
+from shardwright.model.seat import Seat
+from shardwright.model.sentinel_steps import Detach
+from shardwright.model.slot_steps import MigrateSlots
+from shardwright.model.slots import SlotSet
+
+
+@frozen
+class Disruption:
+    """What happens to the servers. It is false if clients can notice nothing.
+
+    Attributes:
+        restarted: the servers that restart.
+        demoted: the primaries that hand over.
+        emptied: the servers that give up their data, to leave or to copy a primary again.
+        sources: the primaries that give slots away.
+        slots: the slots that move.
+        has_new_servers: whether servers join a cluster.
+    """
+
+    restarted: frozenset[Seat] = frozenset()
+    demoted: frozenset[Seat] = frozenset()
+    emptied: frozenset[Seat] = frozenset()
+    sources: frozenset[Seat] = frozenset()
+    slots: SlotSet = SlotSet()
+    has_new_servers: bool = False
+
+    def __bool__(self) -> bool:
+        return bool(self.restarted or self.demoted or self.emptied or self.sources)
+
+
+def disruption_of(steps: Iterable[Step], servers: Collection[Seat]) -> Disruption:
+    """The effects of these steps on `servers`. The restart of a Sentinel, for example, has none."""
+    restarted, demoted, emptied, sources = set[Seat](), set[Seat](), set[Seat](), set[Seat]()
+    slots, has_new_servers = SlotSet(), False
+    for step in steps:
+        match step:
+            case Restart() if step.node in servers:
+                restarted.add(step.node)
+            case Failover():
+                demoted.add(step.primary)
+            case MigrateSlots():
+                sources.add(step.node)
+                slots |= step.slots
+            case Reset() | Detach() | ForceFullResync():
+                emptied.add(step.node)
+            case Meet():
+                has_new_servers = True
+    return Disruption(
+        frozenset(restarted), frozenset(demoted), frozenset(emptied), frozenset(sources), slots, has_new_servers
+    )

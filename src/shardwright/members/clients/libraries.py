@@ -1,0 +1,79 @@
+"""The client libraries that shardwright knows, and what they don't get over at their default options."""
+
+from __future__ import annotations
+
+import re
+from enum import Enum, auto
+
+from shardwright.members.clients.usage import Driver
+from shardwright.model.frozen import frozen
+
+KNOWN = frozenset({"go-redis", "ioredis", "jedis", "lettuce", "node-redis", "redis-py", "valkey"})
+"""Their names in CLIENT LIST, in lower case. valkey-go calls itself ``valkey``."""
+_MAJOR = re.compile(r"\d{1,9}", re.ASCII)
+
+
+class Event(Enum):
+    """What happens to a cluster, as a library sees it."""
+
+    NEW_SERVER = auto()
+    """Slots go to a server that a client may not know."""
+    NEW_OWNER = auto()
+    """Slots get another primary."""
+
+
+@frozen
+class Weakness:
+    """A failure that lasts until the application is restarted.
+
+    Attributes:
+        kind: the subject of its warning.
+        title: the library, as users call it.
+        name: one of `KNOWN`.
+        event: what causes the failure.
+        effect: what the application sees.
+        cure: what to change in the application.
+        fixed_in: the first major version without it; None if all have it.
+    """
+
+    kind: str
+    title: str
+    name: str
+    event: Event
+    effect: str
+    cure: str
+    fixed_in: int | None = None
+
+    def applies_to(self, driver: Driver) -> bool:
+        """Whether this library has it. One that does not tell its version may."""
+        if library_of(driver) != self.name:
+            return False
+        major = _MAJOR.match(driver.version)
+        return self.fixed_in is None or major is None or int(major[0]) < self.fixed_in
+
+
+WEAKNESSES = (
+    Weakness(
+        "Lettuce 6",
+        "Lettuce 6",
+        "lettuce",
+        Event.NEW_SERVER,
+        "By default it never reads the topology again, so calls for a server that is new to it keep failing",
+        "set ClusterTopologyRefreshOptions with enableAllAdaptiveRefreshTriggers() and enablePeriodicRefresh() (Spring "
+        "Boot: spring.data.redis.lettuce.cluster.refresh.adaptive=true and .period=30s), or upgrade to Lettuce 7",
+        fixed_in=7,
+    ),
+    Weakness(
+        "Jedis pipelines",
+        "Jedis",
+        "jedis",
+        Event.NEW_OWNER,
+        "A client that sends only pipelines never learns the new owners, and keeps getting MOVED",
+        "give the cluster client a topologyRefreshPeriod, and send failed pipelines again",
+    ),
+)
+
+
+def library_of(driver: Driver) -> str:
+    """The name without what frameworks add: ``Lettuce(spring-data-redis_v3.5.0)`` is ``lettuce``."""
+    return driver.name.partition("(")[0].lower()

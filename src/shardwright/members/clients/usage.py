@@ -1,0 +1,142 @@
+"""`Usage`: how applications use one server, from its INFO and its list of clients. Pure.
+
+A connection of shardwright, of the guard or of haproxy's checks has no name, and may have the application's user.
+Its last command tells it apart.
+"""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Mapping
+from dataclasses import field, replace
+from functools import cache
+
+from shardwright.engines.acl_roles import allowed
+from shardwright.model.frozen import frozen
+from shardwright.server.command_calls import calls_in
+
+MOST_CLIENTS = 5_000
+MOST_CHANNELS = 10_000
+"""A server answers nobody else while it makes a list. Longer ones are not asked for."""
+CLIENT_BYTES, CHANNEL_BYTES = 500, 200
+"""What one entry is taken to add to a reply."""
+OWN_CONNECTIONS = 2
+"""Ours, and the link to the primary. Both are in `connected_clients`."""
+CHECK_SECONDS = 5
+"""A health check is over by then. An older connection that has only greeted or pinged waits in a pool."""
+
+_MEMBER_FLAGS = frozenset("SMOEgoi")
+"""Replicas, the primary and monitors, and the two ends of an atomic slot migration."""
+_MEMBER_NAMES = ("sentinel-", "redis_exporter")
+_GREETINGS = frozenset({"NULL", "auth", "ping"})
+_ADMINISTRATION = frozenset(
+    {
+        *("acl", "cluster", "config", "function", "latency", "memory", "module", "pubsub", "slowlog"),
+        *("client|list", "dbsize", "eval_ro", "info", "psync", "replconf", "restore-asking", "role", "time"),
+    }
+)
+"""The last commands of connections that look after the server. A name stands for its subcommands, too."""
+_DISCOVERY = frozenset({"cluster|slots", "cluster|shards"})
+"""Only libraries send these."""
+
+
+@frozen
+class Driver:
+    """What a connection has said with CLIENT SETINFO. Both are empty before Redis 7.2, and with older libraries."""
+
+    name: str = ""
+    version: str = ""
+
+
+@frozen
+class Usage:
+    """How applications use one server.
+
+    Attributes:
+        is_primary: whether it is a primary.
+        script_calls: how often EVALSHA and EVALSHA_RO have run since its start.
+        shard_channels: how many sharded channels have a subscriber.
+        channel_slots: the slot of each of those channels; None if they were not listed.
+        drivers: how many connections each library has.
+        readers: how many of these read from it, if it is a replica.
+        unlisted: its connections, if they were not listed. Some may be no clients.
+    """
+
+    is_primary: bool = True
+    script_calls: int = 0
+    shard_channels: int = 0
+    channel_slots: tuple[int, ...] | None = None
+    drivers: Mapping[Driver, int] = field(default_factory=dict)
+    readers: int = 0
+    unlisted: int = 0
+
+    @classmethod
+    def of(cls, info: Mapping[str, str]) -> Usage:
+        """What the fields of INFO tell."""
+        calls = calls_in(info)
+        return cls(
+            is_primary=info.get("role") != "slave",
+            script_calls=sum(calls[name].run for name in ("evalsha", "evalsha_ro") if name in calls),
+            shard_channels=_number(info, "pubsubshard_channels"),
+            unlisted=max(0, _number(info, "connected_clients") - OWN_CONNECTIONS),
+        )
+
+    def with_clients(self, client_list: str) -> Usage:
+        """Add what a reply to CLIENT LIST tells."""
+        drivers: Counter[Driver] = Counter()
+        readers = 0
+        for line in client_list.splitlines():
+            client = dict(word.partition("=")[::2] for word in line.split())
+            if not _is_application(client):
+                continue
+            drivers[Driver(client.get("lib-name", ""), client.get("lib-ver", ""))] += 1
+            if not self.is_primary and _reads(client):
+                readers += 1
+        return replace(self, drivers=dict(drivers), readers=readers, unlisted=0)
+
+
+def may_list_clients(info: Mapping[str, str]) -> bool:
+    """Whether CLIENT LIST does no harm to the server with this INFO."""
+    clients = _number(info, "connected_clients")
+    return clients <= MOST_CLIENTS and _fits(info, clients * CLIENT_BYTES)
+
+
+def may_list_channels(info: Mapping[str, str]) -> bool:
+    """Whether the server with this INFO has sharded channels, and PUBSUB SHARDCHANNELS does no harm to it."""
+    channels = _number(info, "pubsubshard_channels")
+    return 0 < channels <= MOST_CHANNELS and _fits(info, channels * CHANNEL_BYTES)
+
+
+def _fits(info: Mapping[str, str], reply_bytes: int) -> bool:
+    """A reply counts towards `maxmemory`. It may take the place of a hundredth of a full cache."""
+    limit = _number(info, "maxmemory")
+    return not limit or reply_bytes <= max(limit - _number(info, "used_memory"), limit / 100)
+
+
+def _is_application(client: Mapping[str, str]) -> bool:
+    if _MEMBER_FLAGS.intersection(client.get("flags", "")) or client.get("name", "").startswith(_MEMBER_NAMES):
+        return False
+    command = client.get("cmd", "NULL")
+    if client.get("lib-name") or command in _DISCOVERY:
+        return True
+    if command in _GREETINGS:
+        return _number(client, "age") > CHECK_SECONDS
+    return command not in _ADMINISTRATION and command.partition("|")[0] not in _ADMINISTRATION
+
+
+def _reads(client: Mapping[str, str]) -> bool:
+    """Libraries also connect to replicas only to learn the topology, or to subscribe."""
+    has_sent_readonly = "r" in client.get("flags", "")
+    command = client.get("cmd", "")
+    is_of_module = "." in command
+    return has_sent_readonly or is_of_module or command in _reading_commands()
+
+
+@cache
+def _reading_commands() -> frozenset[str]:
+    return allowed(("+@read", "+evalsha", "+evalsha_ro", "+fcall_ro", "+exec"))
+
+
+def _number(fields: Mapping[str, str], name: str) -> int:
+    value = fields.get(name, "")
+    return int(value) if value.isdecimal() else 0

@@ -1,0 +1,170 @@
+"""`client_warnings`: what the clients of a deployment will notice of a plan, and how to cure it. Pure; for both modes.
+
+A server can't tell whether an application has the cure already. So these are warnings, and they need no consent.
+"""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Iterator, Mapping
+
+from shardwright.members.clients.disruption import Disruption
+from shardwright.members.clients.libraries import KNOWN, WEAKNESSES, Event, library_of
+from shardwright.members.clients.usage import Driver, Usage
+from shardwright.model.report import Finding, Severity
+from shardwright.model.seat import Seat
+from shardwright.model.wording import count, listed
+
+SHOWN_SERVERS = 3
+
+
+def client_warnings(disruption: Disruption, usages: Mapping[Seat, Usage], *, sharded: bool) -> list[Finding]:
+    """One warning for each kind of client that is affected. Its subject names that kind.
+
+    `sharded`: whether the servers form a cluster.
+    """
+    return [
+        *_scripts(disruption, usages),
+        *_sharded_subscribers(disruption, usages),
+        *_replica_readers(disruption, usages),
+        *_known_libraries(disruption, usages, sharded=sharded),
+        *_unknown_libraries(disruption, usages, sharded=sharded),
+    ]
+
+
+def _scripts(disruption: Disruption, usages: Mapping[Seat, Usage]) -> Iterator[Finding]:
+    calls: dict[Seat, int] = {}
+    for seat, usage in usages.items():
+        # A replica without readers has its count from its time as a primary.
+        is_in_use = usage.script_calls and (usage.is_primary or usage.readers or usage.unlisted)
+        if is_in_use and seat in disruption.restarted | disruption.demoted | disruption.sources:
+            calls[seat] = usage.script_calls
+    if not calls:
+        return
+    message = (
+        f"clients run scripts by hash: {count(sum(calls.values()), 'call')} of EVALSHA on {_servers(calls)}. "
+        "A restarted server or a new primary lacks these scripts, and answers NOSCRIPT until a client loads them again"
+    )
+    hint = (
+        "on NOSCRIPT, send the script with EVAL. These do that for you: register_script (redis-py), defineCommand "
+        "(ioredis), Script.Run (go-redis), RedisScript (Spring). If you load scripts only once, load them again "
+        "after the run"
+    )
+    yield _warning("EVALSHA", message, hint)
+
+
+def _sharded_subscribers(disruption: Disruption, usages: Mapping[Seat, Usage]) -> Iterator[Finding]:
+    channels: dict[Seat, int] = {}
+    is_exact = True
+    for seat, usage in usages.items():
+        if seat in disruption.restarted | disruption.demoted | disruption.emptied:
+            affected = usage.shard_channels
+        elif usage.channel_slots is not None:
+            affected = sum(slot in disruption.slots for slot in usage.channel_slots)
+        else:
+            # Any of its channels may be in a slot that moves. We don't know the shard of a replica.
+            may_lose_slots = seat in disruption.sources or (disruption.sources and not usage.is_primary)
+            affected = usage.shard_channels if may_lose_slots else 0
+            is_exact = is_exact and not affected
+        if affected:
+            channels[seat] = affected
+    if not channels:
+        return
+    number = ("" if is_exact else "up to ") + count(sum(channels.values()), "sharded channel")
+    message = (
+        f"the subscribers of {number} (SSUBSCRIBE) on {_servers(channels)} lose their subscriptions. "
+        "Some libraries then hear nothing more, and report no error"
+    )
+    hint = (
+        "subscribe again after each reconnect, and whenever the server sends sunsubscribe; or use SUBSCRIBE and "
+        "PUBLISH. Otherwise restart the subscribers after the run"
+    )
+    yield _warning("SSUBSCRIBE", message, hint)
+
+
+def _replica_readers(disruption: Disruption, usages: Mapping[Seat, Usage]) -> Iterator[Finding]:
+    connections: dict[Seat, int] = {}
+    is_exact = True
+    for seat, usage in usages.items():
+        if usage.is_primary or seat not in disruption.restarted | disruption.emptied:
+            continue
+        if usage.readers or usage.unlisted:
+            connections[seat] = usage.readers + usage.unlisted
+            is_exact = is_exact and not usage.unlisted
+    if not connections:
+        return
+    number = ("" if is_exact else "up to ") + count(sum(connections.values()), "connection")
+    message = (
+        f"clients read from replicas that restart, sync again or leave: {number} on {_servers(connections)}. "
+        "Meanwhile their reads can fail with LOADING or MASTERDOWN, or return old values"
+    )
+    hint = "repeat a failed read on the primary, and read there whatever must be current"
+    yield _warning("read from replicas", message, hint)
+
+
+def _known_libraries(disruption: Disruption, usages: Mapping[Seat, Usage], *, sharded: bool) -> Iterator[Finding]:
+    events = _events(disruption) if sharded else {}
+    drivers = _drivers(usages)
+    for weakness in WEAKNESSES:
+        connections = sum(number for driver, number in drivers.items() if weakness.applies_to(driver))
+        if connections and weakness.event in events:
+            message = (
+                f"{weakness.title} has {count(connections, 'connection')}, and {events[weakness.event]}. "
+                f"{weakness.effect}"
+            )
+            yield _warning(weakness.kind, message, f"{weakness.cure}. Otherwise restart these clients after the run")
+
+
+def _unknown_libraries(disruption: Disruption, usages: Mapping[Seat, Usage], *, sharded: bool) -> Iterator[Finding]:
+    connections = sum(number for driver, number in _drivers(usages).items() if library_of(driver) not in KNOWN)
+    unlisted = sum(usage.unlisted for usage in usages.values())
+    if not connections + unlisted:
+        return
+    has_primary_restart = any(usage.is_primary for seat, usage in usages.items() if seat in disruption.restarted)
+    if sharded and (events := _events(disruption)):
+        change = events[Event.NEW_OWNER]
+        hint = (
+            "check that they follow MOVED, and read the topology again after it, also for pipelines. Lettuce 6 needs "
+            "enableAllAdaptiveRefreshTriggers(), and Jedis a topologyRefreshPeriod"
+        )
+    elif disruption.demoted:
+        change = "the primary hands over, which closes their connections"
+        hint = "check that they reconnect through the Sentinels or haproxy, repeat a failed call, and subscribe again"
+    elif has_primary_restart:
+        change = "a primary restarts, which closes their connections"
+        hint = "check that they reconnect, repeat a failed call, and subscribe again"
+    else:
+        return
+    number = ("up to " if unlisted else "") + count(connections + unlisted, "connection")
+    yield _warning("unknown libraries", f"unknown libraries have {number}, and {change}", hint)
+
+
+def _events(disruption: Disruption) -> dict[Event, str]:
+    """What happens to a cluster, each with its cause in words."""
+    causes = []
+    if disruption.slots:
+        causes.append(count(len(disruption.slots), "slot moves", "slots move"))
+    if disruption.demoted:
+        causes.append(count(len(disruption.demoted), "primary hands over", "primaries hand over"))
+    if not causes:
+        return {}
+    events = {Event.NEW_OWNER: " and ".join(causes)}
+    # The target of a move may have joined in an earlier run, after the client has started.
+    if disruption.slots or disruption.has_new_servers:
+        events[Event.NEW_SERVER] = events[Event.NEW_OWNER]
+    return events
+
+
+def _drivers(usages: Mapping[Seat, Usage]) -> Counter[Driver]:
+    drivers: Counter[Driver] = Counter()
+    for usage in usages.values():
+        drivers.update(usage.drivers)
+    return drivers
+
+
+def _servers(numbers: Mapping[Seat, int]) -> str:
+    return listed(sorted(numbers), SHOWN_SERVERS)
+
+
+def _warning(kind: str, message: str, hint: str) -> Finding:
+    return Finding("clients-affected", Severity.WARNING, kind, message, hint)

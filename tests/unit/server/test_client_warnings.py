@@ -1,0 +1,185 @@
+"""What a plan says about the clients, from replies as servers give them."""
+
+import pytest
+
+from shardwright.app.announcements import Announcements
+from shardwright.members.run_context import RunContext
+from shardwright.model.endpoint import NodeId
+from shardwright.model.plan import Configure, Failover, Meet, Reset, Restart
+from shardwright.model.seat import Seat
+from shardwright.model.slot_steps import MigrateSlots
+from shardwright.model.slots import SlotSet
+from shardwright.model.wire import ReplyError, Silence
+
+PRIMARY, REPLICA, OTHER, SENTINEL = (Seat(name, name[:2]) for name in ("h1:1", "h2:1", "h3:1", "h1:1/sentinel"))
+SERVERS = (PRIMARY, REPLICA, OTHER)
+HAND_OVER = Failover(REPLICA, PRIMARY)
+MOVE = MigrateSlots(PRIMARY, NodeId("a"), OTHER, NodeId("b"), SlotSet.parse("0-6000"), atomic=True)
+CHANNELS = [b"bar", b"{bar}x", b"foo"]
+"""`bar` is in slot 5061, and `foo` in 12182."""
+REFUSED = ReplyError("ERR unknown command")
+SCRIPTS = {"cmdstat_evalsha": "calls=310,usec=900,usec_per_call=2.90,rejected_calls=4,failed_calls=0"}
+
+
+def restart(seat):
+    return Restart(seat, "a test")
+
+
+def line(cmd="get", *, library="", version="", flags="N", name="", age=60):
+    return (
+        f"id=7 addr=127.0.0.1:40112 laddr=127.0.0.1:6379 fd=9 name={name} age={age} idle=0 flags={flags} db=0 sub=0 "
+        f"psub=0 ssub=0 multi=-1 qbuf=0 omem=0 tot-mem=1928 events=r cmd={cmd} user=default redir=-1 resp=2 "
+        f"lib-name={library} lib-ver={version}\n"
+    )
+
+
+class Servers:
+    """A transport. `seat` has these clients, channels and fields of INFO; the others have none."""
+
+    def __init__(self, seat=PRIMARY, clients=(), channels=(), **fields):
+        self.seat, self.clients, self.channels, self.fields = seat, clients, channels, fields
+        self.commands = []
+
+    def ask(self, requests, *, timeout):
+        return {seat: [self._reply(seat, command) for command in batch] for seat, batch in requests.items()}
+
+    def _reply(self, seat, command):
+        clients, channels, fields = (self.clients, self.channels, self.fields) if seat == self.seat else ((), (), {})
+        if seat == self.seat:
+            self.commands.append(command[0])
+        if command[0] == "CLIENT":
+            return clients if clients is REFUSED else "".join((line("client|list"), *clients)).encode()
+        if command[0] == "PUBSUB":
+            return channels
+        info = {"role": "slave" if seat == REPLICA else "master", "used_memory": 1_000_000}
+        info["connected_clients"] = 1 if clients is REFUSED else 1 + len(clients)
+        info["pubsubshard_channels"] = 0 if channels is REFUSED else len(channels)
+        return "".join(f"{name}:{value}\r\n" for name, value in (info | fields).items()).encode()
+
+
+def warnings(transport, *steps, sharded=True):
+    announcements = Announcements()
+    announcements.add(steps, SERVERS, RunContext(transport, None), sharded=sharded)
+    return {finding.subject: finding.message for finding in announcements.findings}
+
+
+def using(library, version=""):
+    return Servers(clients=[line(library=library, version=version)] * 2)
+
+
+@pytest.mark.parametrize(
+    ("servers", "steps", "kind", "words"),
+    [
+        (Servers(**SCRIPTS), [HAND_OVER], "EVALSHA", "310 calls of EVALSHA on h1:1"),
+        (Servers(**SCRIPTS), [MOVE], "EVALSHA", "310 calls"),
+        (Servers(**SCRIPTS), [restart(PRIMARY)], "EVALSHA", "310 calls"),
+        (Servers(cmdstat_evalsha_ro="calls=1"), [HAND_OVER], "EVALSHA", "1 call "),
+        (Servers(channels=CHANNELS), [MOVE], "SSUBSCRIBE", "of 2 sharded channels"),
+        (Servers(REPLICA, channels=CHANNELS), [MOVE], "SSUBSCRIBE", "of 2 sharded channels"),
+        (Servers(channels=CHANNELS), [HAND_OVER], "SSUBSCRIBE", "of 3 sharded channels"),
+        (Servers(channels=CHANNELS), [restart(PRIMARY)], "SSUBSCRIBE", "of 3 sharded channels"),
+        (Servers(channels=REFUSED, pubsubshard_channels=3), [MOVE], "SSUBSCRIBE", "of up to 3 sharded"),
+        (Servers(REPLICA, [line("hgetall")] * 3), [restart(REPLICA)], "read from replicas", ": 3 connections on h2:1"),
+        (Servers(REPLICA, [line("ping", flags="r")]), [Reset(REPLICA, 0)], "read from replicas", ": 1 connection "),
+        (Servers(REPLICA, [line("json.get")]), [restart(REPLICA)], "read from replicas", ": 1 connection "),
+        (Servers(REPLICA, REFUSED, connected_clients=9), [restart(REPLICA)], "read from replicas", "up to 7"),
+        (using("Lettuce", "6.6.0.RELEASE/643bd47"), [MOVE], "Lettuce 6", "2 connections, and 6,001 slots move"),
+        (using("Lettuce(spring-data-redis_v3.5.0)"), [Meet(REPLICA, PRIMARY), HAND_OVER], "Lettuce 6", "hands over"),
+        (using("jedis", "7.0.0"), [HAND_OVER], "Jedis pipelines", "2 connections, and 1 primary hands over"),
+        (using(""), [MOVE], "unknown libraries", "have 2 connections, and 6,001 slots move"),
+        (using("home-made"), [restart(PRIMARY)], "unknown libraries", "a primary restarts"),
+        (Servers(clients=[line("cluster|slots")]), [MOVE], "unknown libraries", "have 1 connection,"),
+        (Servers(clients=[line("ping")]), [MOVE], "unknown libraries", "have 1 connection,"),
+        (Servers(clients=REFUSED, connected_clients=9), [MOVE], "unknown libraries", "up to 7 connections"),
+    ],
+)
+def test_a_kind_of_client_gets_one_warning_with_its_number(servers, steps, kind, words):
+    found = warnings(servers, *steps)
+    assert list(found) == [kind]
+    assert words in found[kind]
+
+
+@pytest.mark.parametrize(
+    ("servers", "steps"),
+    [
+        (Servers(), [MOVE, HAND_OVER, restart(PRIMARY), restart(REPLICA)]),
+        (Servers(**SCRIPTS), [restart(REPLICA)]),
+        (Servers(OTHER, **SCRIPTS), [MOVE, HAND_OVER]),
+        (Servers(REPLICA, **SCRIPTS), [restart(REPLICA)]),
+        (Servers(channels=[b"foo"]), [MOVE, restart(REPLICA)]),
+        (Servers(REPLICA, [line(library="ioredis")]), [HAND_OVER, restart(PRIMARY)]),
+        (Servers(REPLICA, [line("cluster|nodes", library="ioredis")]), [restart(REPLICA)]),
+        (using("Lettuce", "7.0.0.RELEASE/a1"), [MOVE]),
+        (using("Lettuce", "6.6.0"), [HAND_OVER]),
+        (using("go-redis(,go1.25.1)", "9.24.0"), [MOVE, HAND_OVER]),
+        (using("jedis"), [restart(REPLICA)]),
+        (using(""), [restart(REPLICA)]),
+    ],
+)
+def test_clients_that_notice_nothing_get_no_warning(servers, steps):
+    assert warnings(servers, *steps) == {}
+
+
+@pytest.mark.parametrize(
+    "client",
+    [
+        line("replconf", flags="S"),
+        line("set", flags="M"),
+        line("publish", name="sentinel-5f2c1a9e-cmd"),
+        line("subscribe", name="sentinel-5f2c1a9e-pubsub", flags="P"),
+        line("client|setname", name="redis_exporter"),
+        line("NULL", age=0),
+        line("auth", age=0),
+        line("info"),
+        line("role"),
+        line("cluster|nodes", flags="r"),
+        line("restore-asking"),
+    ],
+)
+def test_members_checks_and_tools_are_no_clients(client):
+    assert warnings(Servers(REPLICA, [client]), HAND_OVER, restart(REPLICA)) == {}
+
+
+def test_under_sentinels_no_library_has_a_topology_to_miss():
+    assert warnings(using("jedis"), HAND_OVER, sharded=False) == {}
+    assert "closes their connections" in warnings(using(""), HAND_OVER, sharded=False)["unknown libraries"]
+
+
+def test_steps_that_clients_cannot_notice_ask_nothing():
+    servers = Servers(**SCRIPTS)
+    assert warnings(servers, Configure(PRIMARY, "hz", "20"), Meet(OTHER, PRIMARY), restart(SENTINEL)) == {}
+    assert servers.commands == []
+
+
+@pytest.mark.parametrize(
+    ("clients", "channels", "maxmemory", "commands"),
+    [
+        (5_000, 10_000, 0, ["INFO", "CLIENT", "PUBSUB"]),
+        (50_000, 10, 0, ["INFO", "PUBSUB"]),
+        (10, 1_000_000, 0, ["INFO", "CLIENT"]),
+        (1_000, 1_000, 1_000_000, ["INFO"]),
+        (10, 10, 1_000_000, ["INFO", "CLIENT", "PUBSUB"]),
+    ],
+)
+def test_a_list_is_only_asked_for_if_it_is_short_and_fits(clients, channels, maxmemory, commands):
+    servers = Servers(channels=[], connected_clients=clients, pubsubshard_channels=channels, maxmemory=maxmemory)
+    warnings(servers, MOVE)
+    assert servers.commands == commands
+
+
+@pytest.mark.parametrize("answer", [[REFUSED], Silence(PRIMARY, "timed-out", "no answer")])
+def test_servers_that_tell_nothing_stop_no_run(answer):
+    class Mute:
+        def ask(self, requests, *, timeout):
+            return dict.fromkeys(requests, answer)
+
+    assert warnings(Mute(), MOVE, HAND_OVER) == {}
+
+
+def test_later_plans_of_a_run_neither_read_again_nor_repeat_a_warning():
+    servers, printed = Servers(clients=[line(library="jedis")], **SCRIPTS), []
+    announcements = Announcements(printed.append)
+    for steps in ([restart(PRIMARY)], [MOVE, HAND_OVER], [HAND_OVER]):
+        announcements.add(steps, SERVERS, RunContext(servers, None), sharded=True)
+    assert servers.commands == ["INFO", "CLIENT"]
+    assert [text.split()[0] for text in printed] == ["clients", "Jedis"]
