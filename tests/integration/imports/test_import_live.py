@@ -2,11 +2,11 @@
 
 from __future__ import annotations
 
+import os
 import random
 import shlex
 import signal
 import socket
-import subprocess
 import time
 from contextlib import ExitStack, closing, suppress
 
@@ -108,6 +108,8 @@ def test_redis_8_moves_into_a_valkey_cluster_while_clients_write(tmp_path, shard
             assert_moved(writer, [source], into)
         print(printed)
         assert "use a cluster client" in printed
+        assert f"a restart of 127.0.0.1:{port_of(source)} lifts the fence: there is no configuration file" in printed
+        assert "others have written" not in printed
         assert "not compared, because the source may not replicate them: the delivery counts" in printed
         assert [server.execute_command("FCALL", "greet", 0) for server in into.primaries()] == [b"changed"] * shards
         into.run(*shlex.split(printed.partition("To undo that: shardwright ")[2].partition("\n")[0])).ends()
@@ -516,6 +518,26 @@ def test_a_source_without_config_is_not_cut_over(tmp_path, into) -> None:
         assert contents(into.primaries()) == contents([source])
 
 
+@pytest.mark.parametrize(
+    ("comparison", "options"),
+    [
+        pytest.param("imports.control.live_copy.LiveCopy.compare_all", CUT_OVER, marks=long),
+        ("imports.control.fence.Fence.require_set", CUT_OVER),
+        pytest.param("app.imports.scan._ScanImport._differing_keys", ("--writers-stopped",), marks=long),
+    ],
+    ids=["before the fence", "under the fence", "by scan"],
+)
+def test_a_write_to_a_key_that_was_already_compared_is_reported(source, into, comparison, options) -> None:
+    command = into.signalled("SIGSTOP", comparison, url_of(source), *options)
+    os.waitid(os.P_PID, command.process.pid, os.WSTOPPED | os.WEXITED | os.WNOWAIT)
+    into.primaries()[0].execute_command("SET", "key:7", "other")
+    command.process.send_signal(signal.SIGCONT)
+    printed = command.ends()
+    assert contents(into.primaries()) != contents([source])
+    assert "others have written to the target during the import" in printed
+    assert "equal when it was compared" in printed
+
+
 @long
 def test_a_run_that_is_killed_after_its_proof_never_copies_over_new_writes(tmp_path, source) -> None:
     with deployment(tmp_path / "new", 3) as into:
@@ -597,26 +619,6 @@ def test_the_fence_is_lifted_without_the_target_and_restores_odd_settings(tmp_pa
     assert not takes_writes(source)
     into.imports(url_of(source), "--lift-fence").ends()
     assert settings(source) == before
-
-
-@long
-def test_a_fence_that_a_server_has_stored_is_lifted_in_its_file_too(tmp_path, into) -> None:
-    with block(1) as (port,):
-        (file := tmp_path / "old.conf").write_text(
-            f'port {port}\nbind 127.0.0.1\nsave ""\nrepl-diskless-sync-delay 0\n'
-        )
-        with subprocess.Popen([bundled_binary(), file], cwd=tmp_path, stdout=subprocess.PIPE, text=True) as server:
-            try:
-                assert any("Ready to accept" in line for line in server.stdout)
-                source = raw("127.0.0.1", port)
-                into.imports(url_of(source), *CUT_OVER).ends()
-                assert "min-replicas" not in file.read_text()
-                source.execute_command("CONFIG", "REWRITE")  # as Sentinels do in a failover
-                assert "min-replicas-to-write 1000000" in file.read_text()
-                into.imports(url_of(source), "--lift-fence").ends()
-                assert "1000000" not in file.read_text()
-            finally:
-                server.kill()
 
 
 @long

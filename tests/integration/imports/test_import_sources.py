@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import shlex
+import signal
 import socket
 import socketserver
 import subprocess
@@ -143,6 +144,53 @@ def test_a_user_who_may_not_set_the_fence_is_told_at_the_start(tmp_path, into) -
         assert "the cut-over will fail" in into.imports(url_of(source), *SERVER, "--dry").ends()
         assert "[source-not-fenced]" in into.imports(url_of(source), *SERVER, *CUT_OVER).ends(5)
     assert (contents(into.primaries()), into.is_marked()) == ({}, False)
+
+
+@long
+@pytest.mark.parametrize("is_killed", [False, True], ids=["one run", "killed after the proof"])
+def test_the_fence_outlasts_a_restart_until_it_is_lifted(tmp_path, into, is_killed) -> None:
+    with block(2) as (port, replica_port):
+        files = {each: tmp_path / f"{each}.conf" for each in (port, replica_port)}
+        for each, file in files.items():
+            file.write_text(
+                f'port {each}\nbind 127.0.0.1\nsave ""\ndbfilename {each}.rdb\nrepl-diskless-sync-delay 0\n'
+            )
+        words = (f"redis://127.0.0.1:{port}", *SERVER, *CUT_OVER)
+        with from_file(files[port], port), from_file(files[replica_port], replica_port) as replica:
+            replica.execute_command("REPLICAOF", "127.0.0.1", port)
+            wait_for(lambda: replica.execute_command("ROLE")[3] == b"connected", "the replica")
+            if is_killed:
+                into.signalled("SIGKILL", "app.imports.cut_over.CutOver.fence_and_prove", *words).ends(-signal.SIGKILL)
+            printed = into.imports(*words).ends()
+        with from_file(files[replica_port], replica_port) as replica:
+            replica.execute_command("REPLICAOF", "NO", "ONE")
+            with pytest.raises(redis.ResponseError, match="NOREPLICAS"):
+                replica.set("a", 1)
+        with from_file(files[port], port) as source:
+            with pytest.raises(redis.ResponseError, match="NOREPLICAS"):
+                source.set("a", 1)
+            source.config_set("hz", 20)  # now its statistics don't show where the fence has come from
+            into.imports(words[0], "--lift-fence").ends()
+        with from_file(files[port], port) as source:
+            assert source.set("a", 1)
+    assert "lifts the fence" not in printed
+
+
+@long
+@pytest.mark.parametrize(
+    ("name", "rights", "why"),
+    [("old.conf", "-config|rewrite", "CONFIG REWRITE did not work"), ("started.conf", "", "each start replaces")],
+)
+def test_a_fence_that_cannot_be_saved_is_a_warning_and_can_be_lifted(tmp_path, into, name, rights, why) -> None:
+    with block(1) as (port,):
+        text = f"port {port}\nbind 127.0.0.1\nrepl-diskless-sync-delay 0\nuser default on nopass ~* &* +@all {rights}\n"
+        (file := tmp_path / name).write_text(text)
+        with from_file(file, port) as source:
+            printed = into.imports(url_of(source), *SERVER, *CUT_OVER).ends()
+            assert f"a restart of 127.0.0.1:{port} lifts the fence: {why}" in printed
+            into.imports(url_of(source), "--lift-fence").ends()
+            assert source.set("a", 1)
+    assert file.read_text() == text
 
 
 @long

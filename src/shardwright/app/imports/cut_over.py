@@ -8,10 +8,12 @@ from contextlib import closing, contextmanager
 from shardwright.app.imports.client_changes import new_address
 from shardwright.app.imports.lift_fence import REWRITE_HINT, LiftFence, stored_fence
 from shardwright.app.imports.live_source import lift_command, open_source
+from shardwright.app.imports.writer_warnings import EQUAL_BEFORE, warn_of_unseen_writes
 from shardwright.app.session import Session
 from shardwright.errors import ShardwrightError
 from shardwright.imports.control.fence import Fence
 from shardwright.imports.control.live_copy import LiveCopy
+from shardwright.imports.control.other_writers import OtherWriters
 from shardwright.imports.control.target import Target, put_marks_back
 from shardwright.imports.mark import ImportMark
 from shardwright.model.progress import PhaseProgress
@@ -58,7 +60,7 @@ class CutOver:
             text = f"writes will pause for about {duration(seconds)}: many keys, or large ones, keep changing"
             self._session.warn(text)
 
-    def fence_and_prove(self, mark: ImportMark, progress: PhaseProgress) -> None:
+    def fence_and_prove(self, mark: ImportMark, other_writers: OtherWriters, progress: PhaseProgress) -> None:
         """Fence the source, and compare the last changes. Then set this mark, and tell clients to switch."""
         session, clock = self._session, self._target.context.clock
         with self._lifted_on_error():
@@ -67,14 +69,17 @@ class CutOver:
             self._fence.require_set(self._primaries)
             self._copy.prove()
             self._fence.require_held(self._primaries)
-            keys = self._copy.keys
+            keys, is_alone = self._copy.keys, other_writers.are_ruled_out()
             self._has_sent_proof = True
             self._target.mark(mark)
         pause = clock.now() - began
 
         for why in self._unfenced.values():
             session.warn(f"a replica of the source is not fenced, and would take writes after a failover: {why}")
-        session.notes.append(f"cut over from {mark.name}: {count(keys, 'key')}, equal in source and target")
+        if not is_alone:
+            warn_of_unseen_writes(session)
+        result = "equal in source and target" if is_alone else EQUAL_BEFORE
+        session.notes.append(f"cut over from {mark.name}: {count(keys, 'key')}, {result}")
         session.notes.extend(self._copy.coverage)
         if self._copy.has_streams:
             session.notes.append(
@@ -92,7 +97,7 @@ class CutOver:
         try:
             yield
         except BaseException as error:
-            text = self._lift(self._fence, self._fence.own)
+            text = self._lift(self._fence)
             if text and isinstance(error, ShardwrightError):
                 error.context["fence"] = text
             raise
@@ -103,12 +108,14 @@ class CutOver:
         """The cut-over may be in the middle of an exchange, so this has its own connections."""
         with open_source(self._session) as source:
             endpoints = map(self._fence.access.endpoint, self._fence.own)
-            self._lift(Fence(source.access), [source.access.seat_at(each.host, each.port) for each in endpoints])
+            fence = Fence(source.access)
+            fence.own = [source.access.seat_at(each.host, each.port) for each in endpoints]
+            self._lift(fence)
 
-    def _lift(self, fence: Fence, seats: Sequence[Seat]) -> str:
+    def _lift(self, fence: Fence) -> str:
         """Lift the fence, and say so. Return the warning if a server may still have it."""
         session = self._session
-        lifted, faults, stored = fence.lift(seats)
+        lifted, faults, stored = fence.lift(fence.own)
         if lifted:
             session.steps.add(LiftFence(tuple(lifted)))
             session.warn(f"there was no cut-over, so the fence of {', '.join(map(str, lifted))} was lifted")

@@ -14,7 +14,6 @@ from shardwright.app.executor import execute
 from shardwright.app.imports.loadable_file import LoadableFile, loadable_file
 from shardwright.app.imports.meter import Meter
 from shardwright.app.imports.program import Programs
-from shardwright.app.imports.second_run import warn_of_other_writers
 from shardwright.app.imports.steps import (
     CompareKeys,
     CopyKeys,
@@ -26,6 +25,7 @@ from shardwright.app.imports.steps import (
     plan_of,
 )
 from shardwright.app.imports.target import open_target, own_mark
+from shardwright.app.imports.writer_warnings import warn_of_other_writers
 from shardwright.app.job import Job
 from shardwright.app.session import Session
 from shardwright.backups.control.ask_servers import read_functions

@@ -12,8 +12,8 @@ from dataclasses import dataclass, field
 from itertools import islice
 
 from shardwright.app.imports.meter import Meter
-from shardwright.app.imports.second_run import warn_of_other_writers
 from shardwright.app.imports.steps import CopyKeys, DeleteExtraKeys, ImportStep, LoadFunctions, SetMark, plan_of
+from shardwright.app.imports.writer_warnings import warn_of_other_writers
 from shardwright.app.session import Session
 from shardwright.engines.version import Version
 from shardwright.errors import PlanError

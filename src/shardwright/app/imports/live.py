@@ -30,6 +30,7 @@ from shardwright.app.imports.steps import (
     FinishImport,
     FollowSource,
     ImportStep,
+    SaveFence,
     SetMark,
     plan_of,
 )
@@ -102,7 +103,8 @@ def _require_fence_consent(session: Session, source: SourceShards) -> None:
     url, fence = str(source.access.url), Fence(source.access)
     primaries = [shard.primary for shard in source.listed()]
     fence.require_possible(primaries)
-    hazards = [Hazard(HazardKind.FENCES_SOURCE, url, f"{url} will refuse all writes, until you lift the fence")]
+    text = f"{url} will refuse all writes until you lift the fence, which CONFIG REWRITE saves in its files"
+    hazards = [Hazard(HazardKind.FENCES_SOURCE, url, text)]
     if leaking := fence.leaking(primaries):
         text = (
             f"{leaking[0]} runs scripts, and before Redis 7.0 these write despite the fence. Such writes would be lost: "
@@ -161,7 +163,9 @@ class _LiveImport(Job[ImportStep]):
         if mark is not None and mark.state == PROVED and fenced == primaries:
             session.notes.append(f"an earlier run has cut over from {self._url}, so no key is copied again")
             self._may_start_again = False
-            return plan_of([FinishImport()])
+            replicas, _ = self._fence.replicas_of(self._shards)
+            self._fenced_replicas, _ = self._fence.find(replicas)
+            return plan_of([SaveFence(str(self._url)), FinishImport()])
 
         self._resumed = mark is not None and mark.state != PROVED
         if fenced:
@@ -191,9 +195,11 @@ class _LiveImport(Job[ImportStep]):
             case CatchUp():
                 self._cut_over.catch_up(self._mark(CUTTING_OVER))
             case FenceSource():
-                self._cut_over.fence_and_prove(self._mark(PROVED), progress)
+                self._cut_over.fence_and_prove(self._mark(PROVED), self._other_writers, progress)
                 self._fenced_replicas = self._cut_over.fenced_replicas
                 self._may_start_again = False  # clients write to the target now, so the fence stays, whatever fails
+            case SaveFence():
+                self._save_fence()
             case FinishImport():
                 self._relays.close()
                 self._target.finish()
@@ -226,6 +232,17 @@ class _LiveImport(Job[ImportStep]):
         replicas = () if self._source.remembers_replicas else self._fenced_replicas
         command = lift_command(session.request, map(self._source.access.endpoint, replicas))
         session.notes.append(f"the source refuses writes with NOREPLICAS. To undo that: {command}")
+
+    def _save_fence(self) -> None:
+        seats = [*(shard.primary for shard in self._shards), *self._fenced_replicas]
+        unsaved: dict[str, list[str]] = {}
+        for seat, why in self._fence.save(seats).items():
+            unsaved.setdefault(why, []).append(str(seat))
+        for why, names in unsaved.items():
+            self._session.warn(
+                f"a restart of {', '.join(names)} lifts the fence: {why}. Writes that clients then send there are not "
+                "copied, so shut the old servers down once your clients have moved"
+            )
 
     def _warn_of_cut_over(self, primaries: Sequence[Seat]) -> None:
         """Say now what will stop the cut-over, which may come hours later."""
@@ -290,7 +307,7 @@ class _LiveImport(Job[ImportStep]):
 
     def _cut_over_steps(self) -> Sequence[ImportStep]:
         url = str(self._url)
-        return CompareKeys(url), CatchUp(url), FenceSource(url), FinishImport()
+        return CompareKeys(url), CatchUp(url), FenceSource(url), SaveFence(url), FinishImport()
 
     def _follow(self, progress: PhaseProgress) -> None:
         """Follow until the cut-over is asked for. The limit of the request counts across starts."""

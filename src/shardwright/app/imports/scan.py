@@ -16,6 +16,7 @@ from shardwright.app.imports.live_source import open_source
 from shardwright.app.imports.meter import Meter
 from shardwright.app.imports.steps import CompareKeys, FinishImport, ImportStep
 from shardwright.app.imports.target import open_target, own_mark
+from shardwright.app.imports.writer_warnings import EQUAL_BEFORE, warn_of_unseen_writes
 from shardwright.app.job import Job
 from shardwright.app.session import Session
 from shardwright.errors import ApplyError, PlanError
@@ -67,6 +68,7 @@ class _ScanImport(Job[ImportStep]):
         self._meter = Meter(session, target.context.clock)
         self._strays = 0
         self._coverage: list[str] = []
+        self._is_alone = True
 
     def plan(self) -> Plan[ImportStep]:
         self._shards = self._servers.find()
@@ -107,7 +109,8 @@ class _ScanImport(Job[ImportStep]):
 
     def finish(self) -> None:
         notes, keys = self._session.notes, count(self._copy.checks.keys, "key")
-        notes.append(f"imported {keys} of {self._url} by SCAN, without replication; source and target are equal")
+        result = "source and target are equal" if self._is_alone else EQUAL_BEFORE
+        notes.append(f"imported {keys} of {self._url} by SCAN, without replication; {result}")
         notes.extend(self._coverage)
         if None in self._writes:
             notes.append(
@@ -127,6 +130,9 @@ class _ScanImport(Job[ImportStep]):
             self._target.require_steady()
             raise differs(differences[:NAMED])
         require_equal_totals(self._copy.sources, self._target, self._strays)
+        self._is_alone = self._copy.other_writers.are_ruled_out()
+        if not self._is_alone:
+            warn_of_unseen_writes(self._session)
 
     def _require_no_writes(self, sources: Sequence[Source]) -> None:
         for source, earlier in zip(sources, self._writes, strict=True):

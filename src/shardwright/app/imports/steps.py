@@ -105,6 +105,16 @@ class FenceSource:
 
 
 @frozen
+class SaveFence:
+    """Have the fenced servers rewrite their configuration files. If one can't, that is only a warning."""
+
+    source: str
+
+    def __str__(self) -> str:
+        return f"save the fence in the configuration files of {self.source}"
+
+
+@frozen
 class FinishImport:
     """Remove the mark, and make the target's data durable. If that fails, the mark stays."""
 
@@ -132,6 +142,7 @@ ImportStep = (
     | FollowSource
     | CatchUp
     | FenceSource
+    | SaveFence
     | FinishImport
     | NoteImport
 )
@@ -141,6 +152,7 @@ _PHASE_NAMES: dict[type[ImportStep], str] = {
     FollowSource: "following",
     CatchUp: "catch up",
     FenceSource: "fence and prove",
+    SaveFence: "save the fence",
     FinishImport: "save the target's data",
     NoteImport: "save the target's data",
 }

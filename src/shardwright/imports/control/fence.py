@@ -2,6 +2,8 @@
 
 CLIENT PAUSE would be no fence, as the writes that it holds back go through when it ends. The old value of the setting
 is part of the new one. So any machine can lift the fence, without a file or the target.
+
+A fence is saved in the servers' configuration files only after the proof, so a failed cut-over leaves them as they are.
 """
 
 from __future__ import annotations
@@ -120,6 +122,13 @@ class Fence:
         fenced, faults = self.find(primaries)
         _require_none({seat: f"the fence of {seat} is gone" for seat in primaries if seat not in fenced} | faults)
 
+    def save(self, seats: Sequence[Seat]) -> dict[Seat, str]:
+        """Have these fenced servers rewrite their files. Return why not, for each one whose restart ends the fence."""
+        infos = self._read_statistics(seats)
+        reasons = {seat: why for seat in seats if (why := _why_unsaved(infos.get(seat)))}
+        _, refusals = self._ask({seat: (REWRITE_CONFIGURATION,) for seat in seats if seat not in reasons})
+        return reasons | {seat: f"CONFIG REWRITE did not work: {why}" for seat, why in refusals.items()}
+
     def lift(self, seats: Iterable[Seat]) -> Lifted:
         """Lift the fence, also in the configuration file of each server that may have stored it."""
         settings, faults = self._read(seats)
@@ -127,8 +136,10 @@ class Fence:
         infos = self._read_statistics(requests)
         lifted, refusals = self._ask(requests)
         stored = [seat for seat in lifted if _may_have_stored(infos.get(seat, {}))]
-        _, not_rewritten = self._ask(dict.fromkeys(stored, (REWRITE_CONFIGURATION,)))
-        return Lifted([*lifted], faults | refusals, not_rewritten)
+        # After a restart and any CONFIG SET, the statistics no longer show that an earlier run has saved the fence.
+        doubtful = [seat for seat in lifted if seat not in self.own and not _why_unsaved(infos.get(seat))]
+        _, failures = self._ask(dict.fromkeys((*stored, *doubtful), (REWRITE_CONFIGURATION,)))
+        return Lifted([*lifted], faults | refusals, {seat: failures[seat] for seat in stored if seat in failures})
 
     def refused_rewrites(self, seats: Iterable[Seat]) -> list[Seat]:
         """Return the servers that have refused or failed to rewrite their configuration file since their start."""
@@ -156,6 +167,19 @@ class Fence:
             except ObservationError as error:
                 faults[seat] = error.message
         return answers, faults
+
+
+def _why_unsaved(info: Mapping[str, str] | None) -> str:
+    """Why the server with this INFO is not asked to save the fence; empty if it is."""
+    if info is None:
+        return "there is no answer to INFO"
+    if not info.get("config_file"):
+        return "there is no configuration file to save it in"
+    if info["config_file"].endswith("/started.conf"):  # the copy that our guard makes
+        return "each start replaces the configuration file"
+    if _BEFORE_7.match(info.get("redis_version", "")):  # see `_may_have_stored`: a lift could leave it in the file
+        return "it is saved only with Redis 7.0 or newer"
+    return ""
 
 
 def _may_have_stored(info: Mapping[str, str]) -> bool:

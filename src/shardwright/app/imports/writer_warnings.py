@@ -1,4 +1,4 @@
-"""What an import says when it asks for a consent because others may have written since its last run."""
+"""What an import says when others may have written to its target: since its last run, or during this one."""
 
 from __future__ import annotations
 
@@ -10,6 +10,16 @@ from shardwright.model.hazard_kind import HazardKind
 from shardwright.model.plan import Hazard
 
 _UNDOING = (HazardKind.DELETES_KEYS, HazardKind.OVERWRITES_KEYS)
+EQUAL_BEFORE = "each key was equal when it was compared"
+"""All that an import has proved if others have written to its target."""
+
+
+def warn_of_unseen_writes(session: Session) -> None:
+    """The statistics show these writes, but not their keys. They may have changed nothing, so they are no error."""
+    session.warn(
+        "others have written to the target during the import. It may have overwritten these writes, and keys that "
+        "they changed after their comparison differ from the source. Check which of your clients use the target already"
+    )
 
 
 def warn_of_other_writers(session: Session, hazards: Iterable[Hazard]) -> None:
