@@ -30,7 +30,7 @@ NEED_NO_CHECK = {
     "shift test trap true ulimit umask unset wait",
     "functions that Python adds": "interpreters sums disable_new resume_new start_new stop_new stamp "
     "switch_servers write_files",
-    "called only under systemd": "systemctl journalctl",
+    "called only under systemd": "systemctl systemd-escape journalctl",
     "called only under OpenRC": "rc-service rc-update checkpath after use",
     "each service manager has it": "reboot",
     "the system's own package manager": "apk apt-cache apt-get dpkg dpkg-query dnf rpm rpmkeys",
