@@ -39,6 +39,9 @@ ELSEWHERE = {
     "integration/data_safety/test_two_sites_lab.py::test_the_hint_gives_each_shard_its_second_site": "domain-shared",
     "integration/data_safety/test_returning_host_lab.py::"
     "test_a_password_leaks_while_a_host_is_down_for_days": "member-behind password-retired",
+    "integration/settings/test_replaced_values.py::test_the_lines_of_a_preview_keep_what_a_restart_would_drop": (
+        "config-refused user-kept drift-user-rights"
+    ),
     "integration/backup/test_shared_backups.py::test_each_keeps_and_gets_its_own_backups": "backup-of-another",
     "integration/data_safety/test_newest_copy.py::"
     "test_replicas_take_over_from_all_silent_primaries_and_these_follow_later": "shard-data",

@@ -7,6 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
+from functools import cached_property
 from typing import TYPE_CHECKING
 
 from shardwright.members.run_context import RunContext
@@ -16,6 +17,7 @@ from shardwright.model.seat import Seat
 from shardwright.ports import Transport
 
 if TYPE_CHECKING:
+    from shardwright.app.replaced_values import ReplacedValues
     from shardwright.members.clients.usage import Usage
 
 
@@ -34,8 +36,19 @@ class Announcements:
 
     def add(self, steps: Sequence[Step], servers: Sequence[Seat], context: RunContext, *, sharded: bool) -> None:
         """Judge the steps of a plan, and give the warnings that are new."""
+        self.give(self._about_clients(steps, servers, context, sharded=sharded))
+
+    @cached_property
+    def replaced(self) -> ReplacedValues:
+        """Finds the live settings and rights that a plan would end."""
+        from shardwright.app.replaced_values import ReplacedValues  # a run without steps does not need its imports
+
+        return ReplacedValues()
+
+    def give(self, findings: Sequence[Finding]) -> None:
+        """Give those of the warnings whose subject no earlier plan has had."""
         known = {(finding.code, finding.subject) for finding in self.findings}
-        for finding in self._about_clients(steps, servers, context, sharded=sharded):
+        for finding in findings:
             if (finding.code, finding.subject) in known:
                 continue
             self.findings.append(finding)

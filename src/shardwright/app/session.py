@@ -239,7 +239,7 @@ class Session:
     def context(self) -> Iterator[RunContext]:
         """Provide the `RunContext` that the methods of a mode work with."""
         with self.rotation() as rotation:
-            yield RunContext(
+            context = RunContext(
                 rotation.main,
                 RealClock(),
                 self.platform.prober,
@@ -263,11 +263,15 @@ class Session:
                 is_starting=self.platform.is_starting,
                 announcer=self._announce,
             )
+            rotation.announce = context.announce
+            yield context
 
     def _announce(self, steps: Sequence[Step], context: RunContext) -> None:
         servers, sharded = self.environment.servers, self.environment.spec.mode.sharded
         seats = [seat for seat in (*servers.nodes, *servers.spares) if seat not in self.down]
         self.announcements.add(steps, seats, context, sharded=sharded)
+        if self.request.from_backup is None:  # a rebuild has its own settings and users, on new servers
+            self.announcements.give(self.announcements.replaced.warnings(steps, servers, self.platform, context))
 
     @property
     def _is_guarded(self) -> bool:

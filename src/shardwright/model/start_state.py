@@ -33,6 +33,7 @@ class StartState:
         refusal: why it would not start with its new file, unless a deploy has prepared the host; else None.
         oversized: wanted settings that its limit on memory has no room for, until a restart raises that limit.
         lower_limit: its limit on memory after a restart, in bytes, if that is lower than now; else 0.
+        file: the configuration that its host has now, without secrets; empty for a pod.
     """
 
     pid: int
@@ -50,6 +51,7 @@ class StartState:
     refusal: PlanError | None = None
     oversized: frozenset[str] = frozenset()
     lower_limit: int = 0
+    file: str = field(default="", repr=False)
 
 
 def storage_losses(starts: Mapping[Seat, StartState]) -> dict[Seat, str]:

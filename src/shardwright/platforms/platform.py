@@ -5,7 +5,7 @@ It has only what `app` calls.
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterable
+from collections.abc import Collection, Iterable, Mapping
 from typing import Protocol
 
 from shardwright.adapters.bounded_stream import Connect
@@ -68,6 +68,13 @@ class Platform(Protocol):
 
     def unreached_data(self) -> PlanError | None:
         """Why no shard may be given up: the platform keeps data for which no server answers. None if it keeps none."""
+
+    def server_files(self, seats: Collection[Seat]) -> Mapping[Seat, str]:
+        """The configuration that these servers would start with now, as far as the run can read it.
+
+        Raises:
+            ShardwrightError: it can't be read.
+        """
 
     def key_records(self) -> Iterable[str]:
         """The stored `KeyRecord` of each place that this run has looked at; empty text where there is none.

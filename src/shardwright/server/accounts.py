@@ -17,7 +17,10 @@ from shardwright.model.wire import Command, Reply
 from shardwright.server.greeting_ban import is_banned, without_ban
 from shardwright.spec.model import UserSpec
 
-ASKED: tuple[Command, ...] = (("ACL", "LIST"), ("CONFIG", "GET", "masteruser", "masterauth", "protected-mode"))
+EVENTS = "notify-keyspace-events"
+ASKED: tuple[Command, ...] = (("ACL", "LIST"), ("CONFIG", "GET", "masteruser", "masterauth", "protected-mode", EVENTS))
+LAST_REFUSALS: Command = ("ACL", "LOG", "32")
+_RECENT_SECONDS = 3600
 _GUARD = "shardwright:guard"
 """The user with which the guard releases a held replica. Only that process knows its password, and deletes it afterwards."""
 _REPLICATION = {"psync", "replconf", "ping"}
@@ -73,12 +76,15 @@ class Accounts:
 
     `login_user` and `login_hash` are the user's name and the hash of the password for the primary; empty for none.
     `protected`: while the default user is open, the server rejects clients on other hosts.
+    `sends_events`: it publishes keyspace events. `refusals`: see `recent_refusals`.
     """
 
     users: Mapping[str, User]
     login_user: str = ""
     login_hash: str = field(default="", repr=False)
     protected: bool = True
+    sends_events: bool = False
+    refusals: frozenset[tuple[str, str]] = frozenset()
 
     def admits(self, other: Accounts) -> bool:
         """Return whether the server `other` could log in here as a replica."""
@@ -121,7 +127,21 @@ def read_accounts(replies: Sequence[Reply]) -> Accounts | None:
         told.get(b"masteruser", b"").decode("utf-8", "replace"),
         _hash(told.get(b"masterauth", b"")),
         told.get(b"protected-mode") != b"no",
+        sends_events=bool(told.get(EVENTS.encode())),
     )
+
+
+def recent_refusals(reply: Reply) -> frozenset[tuple[str, str]]:
+    """Return each user with a command that it was denied in the last hour, from the reply to `LAST_REFUSALS`."""
+    refusals = set()
+    for entry in reply if isinstance(reply, list) else ():
+        items = entry if isinstance(entry, list) else []
+        texts = [item.decode("utf-8", "replace") if isinstance(item, bytes) else "" for item in items]
+        fields = dict(zip(texts[::2], texts[1::2], strict=False))
+        seconds = fields.get("age-seconds", "").partition(".")[0]
+        if fields.get("reason") == "command" and seconds.isdecimal() and int(seconds) < _RECENT_SECONDS:
+            refusals.add((fields.get("username", ""), fields.get("object", "")))
+    return frozenset(refusals)
 
 
 def without_stranger(users: Mapping[str, User]) -> dict[str, User]:

@@ -171,6 +171,7 @@ class FakeSite(HostsInTurn):
                 rewritten=self.hosts.started_with[server.seat] != self.wanted[server.seat],
                 lines=_start_lines(self.wanted[server.seat]),
                 named=frozenset(self.hosts.named[server.seat]),
+                file=self.hosts.files.get(server.seat, ""),
             )
             for server in self.hosts.processes.values()
             if server.running and server.seat in self.wanted

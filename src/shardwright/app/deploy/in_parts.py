@@ -109,6 +109,9 @@ class LastPart(Deploy):
         site.look()
         for host in site.included:  # an earlier task has written the rest of the files
             site.pending.hold_back(host, host.wanted().changes)
+        starts = site.platform.supervisor.started() if site.platform.supervisor is not None else {}
+        if rewritten := [seat for seat, start in starts.items() if start.rewritten]:
+            self.session.announcements.replaced.rewritten = rewritten
         if may_keep_files(self.session):  # the survey was made by an earlier task
             self.session.found += report_files_aside(self.session, marks=True)
 

@@ -342,6 +342,8 @@ class Deploy:
         """
         if not self.rewritten:
             return
+        # Only the old files tell an edit of cluster.yml from a change that somebody has made on a server.
+        self.session.announcements.replaced.read_files(self.session.environment.servers, self.session.platform)
         with self.session.context() as context:
             assert context.rotation is not None
             context.rotation.before_use = cache(partial(self._accept_logins, context.rotation))

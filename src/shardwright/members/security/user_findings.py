@@ -12,6 +12,7 @@ from dataclasses import replace
 from ipaddress import ip_address
 
 from shardwright.engines.acl_roles import Role, grants
+from shardwright.members.security.refused_config import refused_config
 from shardwright.members.security.wide_rights import function_writers
 from shardwright.model.auth_state import DEFAULT, STAND_IN, identity_in
 from shardwright.model.endpoint import host_port
@@ -48,6 +49,7 @@ def user_findings(
     yield from administrators(told, named)
     yield from _further(told, named)
     yield from function_writers(security)
+    yield from refused_config(told, security)
 
 
 def unread(answering: Iterable[Seat], told: Collection[Seat], security: Security) -> Iterator[Finding]:

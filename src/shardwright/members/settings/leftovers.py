@@ -7,7 +7,20 @@ from collections.abc import Mapping
 from shardwright.members.replication.held_servers import HOLD_SETTINGS, has_hold
 from shardwright.members.settings.wanted import Wanted
 from shardwright.model.servers import Servers
-from shardwright.server.temporary_settings import TemporarySetting, undone_by_any_run
+from shardwright.server.temporary_settings import (
+    FENCE,
+    FENCE_LAG,
+    FENCED,
+    NO_ELECTIONS,
+    NODE_TIMEOUT,
+    REPLICA_MIGRATION,
+    RESTORING_SHARD,
+    TABLE,
+    WHILE_RESTORING,
+    TemporarySetting,
+    Undo,
+    undone_by_any_run,
+)
 
 
 def leftovers(servers: Servers, settings: Mapping[str, str], *, sharded: bool) -> dict[TemporarySetting, str]:
@@ -31,6 +44,22 @@ def lost_defaults(wanted: Wanted, settings: Mapping[str, str]) -> dict[str, str]
     """The defaults that undo the leftovers which `cluster.yml` does not name. A plan corrects the others anyway."""
     rows = leftovers(wanted, settings, sharded=wanted.sharded)
     return {row.name: row.default for row in rows if row.name not in _declared(wanted)}
+
+
+def temporary_names(settings: Mapping[str, str]) -> set[str]:
+    """Those of the `settings` of a server that a run or the guard may have changed for a while."""
+    names = {row.name for row in TABLE if row.undo is not Undo.SAME_VERB and row.pair in settings.items()}
+    names.add(REPLICA_MIGRATION.name)  # a move uses both of its values
+    if has_hold(settings):
+        names.update(HOLD_SETTINGS)
+    if NO_ELECTIONS.pair in settings.items():
+        names.add(NODE_TIMEOUT.name)
+    if RESTORING_SHARD.pair in settings.items():
+        names.update(row.name for row in WHILE_RESTORING)
+    fence = settings.get(FENCE.name, "")
+    if fence.isdecimal() and int(fence) >= FENCED:
+        names.update((FENCE.name, FENCE_LAG.name))
+    return names
 
 
 def _declared(servers: Servers) -> dict[str, str]:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection, Iterable
+from collections.abc import Callable, Collection, Iterable, Mapping
 
 from shardwright.adapters.bounded_stream import Connect
 from shardwright.errors import PlanError
@@ -92,6 +92,11 @@ class HostsPlatform:
     def with_old_certificate_files(self) -> Collection[str]:
         """None: a deploy replaces the files of running servers."""
         return ()
+
+    def server_files(self, seats: Collection[Seat]) -> Mapping[Seat, str]:
+        """See `Platform.server_files`."""
+        starts = self.supervisor.started() if self.supervisor is not None else {}
+        return {seat: starts[seat].file for seat in seats if seat in starts}
 
     def key_records(self) -> Iterable[str]:
         """See `Platform.key_records`."""

@@ -109,6 +109,7 @@ class Rotation:
         record: the phases that this object has carried out.
         before_use: is called before servers or Sentinels change their login. It makes their files accept the new one.
         allowed: the hazards that the user has allowed.
+        announce: see `RunContext.announce`.
     """
 
     security: Security
@@ -121,6 +122,7 @@ class Rotation:
     record: PhaseRecord = field(default_factory=PhaseRecord)
     before_use: Callable[[], object] = tuple
     allowed: Collection[str] = ()
+    announce: Callable[[Sequence[Step]], object] = field(default=len, repr=False)
 
     @property
     def stale_files(self) -> bool:
@@ -223,6 +225,7 @@ class Rotation:
                 f"({found.silences[found.unheard[0]].detail})",
                 hint="start them, or stop them for good: with only the old password, a server can't replicate",
             )
+        self.announce([*steps_of(set_phases(found.standings))])
         for phase in set_phases(found.standings):
             found = self._carry_out(partial(_again, phase), found, progress)
         found = self._carry_out(lambda s: admit_phase(s, valid(self.security)), found, progress)
@@ -283,6 +286,7 @@ class Rotation:
         phases = self.forecast(found)[1]
         if not phases or (read is not None and any(str(step) not in read for step in steps_of(phases))):
             return
+        self.announce([*steps_of(phases)])
         if not self.security.has_logins:
             self._carry_out(limit_phase, found, progress)
             return

@@ -6,6 +6,7 @@ Read-only; keeps no password.
 from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
+from dataclasses import replace
 
 from shardwright.members.security.control.password_rotation import TIMEOUT, Rotation
 from shardwright.members.security.password_findings import previous_findings, retired_findings
@@ -15,14 +16,20 @@ from shardwright.model.report import Finding, Severity
 from shardwright.model.seat import Seat
 from shardwright.model.wire import Silence
 from shardwright.ports import Transport
-from shardwright.server.accounts import ASKED, Accounts, hash_of, read_accounts
+from shardwright.server.accounts import ASKED, LAST_REFUSALS, Accounts, hash_of, read_accounts, recent_refusals
 
 
-def read_users(transport: Transport, seats: Iterable[Seat], *, timeout: float = TIMEOUT) -> dict[Seat, Accounts]:
-    """The accounts of all servers that report them."""
-    answers = transport.ask(dict.fromkeys(seats, ASKED), timeout=timeout)
-    read = {seat: read_accounts(answer) for seat, answer in answers.items() if not isinstance(answer, Silence)}
-    return {seat: accounts for seat, accounts in read.items() if accounts is not None}
+def read_users(
+    transport: Transport, seats: Iterable[Seat], *, timeout: float = TIMEOUT, refusals: bool = False
+) -> dict[Seat, Accounts]:
+    """The accounts of all servers that report them. With `refusals`, it reads those in the same round trip."""
+    questions = (*ASKED, LAST_REFUSALS) if refusals else ASKED
+    told = {}
+    for seat, answer in transport.ask(dict.fromkeys(seats, questions), timeout=timeout).items():
+        if isinstance(answer, Silence) or (accounts := read_accounts(answer[: len(ASKED)])) is None:
+            continue
+        told[seat] = replace(accounts, refusals=recent_refusals(answer[-1])) if refusals else accounts
+    return told
 
 
 def with_other_password(accounts: Mapping[Seat, Accounts], login: Login | None) -> frozenset[Seat]:

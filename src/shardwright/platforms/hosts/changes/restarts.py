@@ -74,6 +74,7 @@ def _start(instance: Instance, blueprint: Blueprint, state: HostState, rooms: Se
         storage_loss=_storage_loss(instance, blueprint, state) if instance in blueprint.servers else "",
         refusal=restart_refusal(blueprint, state),
         fork_room=min((room.for_forks for room in rooms), default=None),
+        file=state.config_of(instance.name),
     )
 
 

@@ -209,7 +209,8 @@ one_instance() { # name|config|data|started|pidfile
   [ ! -f "$config" ] || awk -v n="$name" -v named="$named" '/^[a-z]/ { named = named " " $1 }
     /^# pending: / { named = named substr($0, 11) }
     /^[A-Za-z]/ { line = $0; gsub(/\t/, " ", line)
-      if (tolower($1) ~ /^(user|sentinel)$|pass|auth$/) line = $1 # no secret leaves the host
+      if ($1 == "user" && line !~ /[<>"\047]/) gsub(/ [#!][^ ]*/, "", line) # its rights, unless it may have a password
+      else if (tolower($1) ~ /^(user|sentinel)$|pass|auth$/) line = $1 # no secret leaves the host
       print "config-line\t" n "\t" line }
     $1 == "appendonly" { v = $2 } $1 == "port" { plain = $2 } $1 == "tls-port" { tls = $2 }
     /^(cluster-|replica-|sentinel )announce-ip / { gsub(/"/, ""); print "announces\t" n "\t" $NF }

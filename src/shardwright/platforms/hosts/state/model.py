@@ -348,7 +348,8 @@ class HostState:
         socket_files: (path, IDs of the processes that listen there) for each Unix socket of the blueprint that exists.
         old_sockets: by path, those of them on which another process than ours listens.
         socket_group: ``exists`` if the host has their group, ``member`` if the servers' user is in it; else empty.
-        config_lines: (instance, a line of its configuration file). Lines with secrets have only their directive.
+        config_lines: (instance, a line of its configuration file). Lines with secrets have only their directive,
+            and those of users have no hashes.
         named: by instance, the directives that its earlier configurations contained.
         listeners: (port, process ID) of each process that occupies a port of the blueprint; the ID is None if we can't
             see the process.

@@ -2,10 +2,12 @@
 
 from __future__ import annotations
 
+from base64 import b64decode
 from functools import partial
 
 from shardwright.platforms.kubernetes.control.client.api import MANAGER, Api, Object, if_allowed
 from shardwright.platforms.kubernetes.ownership import INSTANCE, MANAGED_BY, MARK, owner
+from shardwright.platforms.kubernetes.pending_files import SHARED
 from shardwright.platforms.kubernetes.pruning import missing_protection
 
 KINDS = ("StatefulSet", "PodDisruptionBudget", "NetworkPolicy", "Service", "ConfigMap", "Secret")
@@ -36,6 +38,13 @@ def _read_secrets(api: Api, cluster: str) -> list[Object]:
     # A Role need not name those that this cluster does not use.
     secrets += [if_allowed(partial(api.get, "Secret", cluster + suffix)) for suffix in _OPTIONAL_SECRETS]
     return [secret for secret in secrets if secret is not None and owner("Secret", secret) == cluster]
+
+
+def read_server_file(api: Api, cluster: str) -> str:
+    """Read the configuration that all servers share, with the lines of its Secret; empty if there is none."""
+    public = ((api.get("ConfigMap", cluster) or {}).get("data") or {}).get(SHARED, "")
+    secret = ((api.get("Secret", cluster) or {}).get("data") or {}).get(SHARED, "")
+    return public and f"{public}\n{b64decode(secret).decode(errors='replace')}"
 
 
 def protect_objects(api: Api, cluster: str, *kinds: str) -> None:

@@ -45,7 +45,7 @@ from shardwright.platforms.kubernetes.control.network.client_service import (
 )
 from shardwright.platforms.kubernetes.control.network.network_policies import NamespacePolicies, read_policies
 from shardwright.platforms.kubernetes.control.network.outer_services import surplus_drift, surplus_services
-from shardwright.platforms.kubernetes.control.own_objects import KINDS, protect_objects, read_objects
+from shardwright.platforms.kubernetes.control.own_objects import KINDS, protect_objects, read_objects, read_server_file
 from shardwright.platforms.kubernetes.control.pods import readiness, watch_pods
 from shardwright.platforms.kubernetes.control.pods.last_saves import last_saves
 from shardwright.platforms.kubernetes.control.pods.look_pods import Places
@@ -420,6 +420,10 @@ class KubernetesPlatform:
         if with_data and read_key_record(self.api, self.spec.name) is not None:
             names.append(("ConfigMap", record_name(self.spec.name)))
         return names
+
+    def server_files(self, seats: Collection[Seat]) -> Mapping[Seat, str]:
+        """See `Platform.server_files`."""
+        return dict.fromkeys(seats, read_server_file(self.api, self.spec.name))
 
     def key_records(self) -> Iterable[str]:
         """See `Platform.key_records`."""

@@ -1,0 +1,59 @@
+"""`ReplacedValues`: warns of the live settings and rights that a plan would end, and that `cluster.yml` lacks."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterable, Mapping
+from dataclasses import dataclass, field, replace
+
+from shardwright.errors import ShardwrightError
+from shardwright.members.replaced.control.read_live_servers import read_live_servers
+from shardwright.members.replaced.live_servers import Effects, LiveServer, effects_of
+from shardwright.members.replaced.replaced_rights import replaced_rights
+from shardwright.members.replaced.replaced_settings import replaced_settings
+from shardwright.members.run_context import RunContext
+from shardwright.model.plan import Step
+from shardwright.model.report import Finding
+from shardwright.model.seat import Seat
+from shardwright.model.servers import Servers
+from shardwright.platforms.platform import Platform
+from shardwright.server.deployed_file import DeployedFile
+
+
+@dataclass
+class ReplacedValues:
+    """Compares the servers as the run has found them, because its own steps change them.
+
+    Attributes:
+        files: their files before the run; None until they are read.
+        rewritten: the servers whose files an earlier part of this run may have given new users.
+    """
+
+    files: Mapping[Seat, DeployedFile] | None = None
+    rewritten: Collection[Seat] = ()
+    _servers: Mapping[Seat, LiveServer] | None = None
+    _judged: Effects = field(default_factory=Effects)
+
+    def read_files(self, topology: Servers, platform: Platform) -> Mapping[Seat, DeployedFile]:
+        """Read `files`, once. Call it before they are rewritten. No run fails for want of them."""
+        if self.files is None:
+            try:
+                texts = platform.server_files((*topology.nodes, *topology.spares))
+            except ShardwrightError:
+                texts = {}
+            files = {seat: DeployedFile.of(text) for seat, text in texts.items() if text}
+            self.files = files | {seat: replace(files[seat], users=None) for seat in self.rewritten if seat in files}
+        return self.files
+
+    def warnings(
+        self, steps: Iterable[Step], topology: Servers, platform: Platform, context: RunContext
+    ) -> list[Finding]:
+        """The warnings for these steps; none if they are only the rest of a plan that was judged before."""
+        effects = effects_of(steps)
+        if context.rotation is None or self._judged.covers(effects):
+            return []
+        self._judged = effects
+        if self._servers is None:
+            seats = [seat for seat in (*topology.nodes, *topology.spares) if seat not in context.down]
+            self._servers = read_live_servers(seats, context.rotation, self.read_files(topology, platform))
+        settings = replaced_settings(topology, self._servers, effects)
+        return [*settings, *replaced_rights(context.security, self._servers, effects)]

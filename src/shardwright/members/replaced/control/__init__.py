@@ -1,0 +1,1 @@
+"""Reads what the servers run with."""
