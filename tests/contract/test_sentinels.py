@@ -142,6 +142,35 @@ def test_after_a_crash_they_elect_no_held_replica_and_forget_nobody_unasked(ha):
     ha.wait(lambda: ha.priorities() == {ha.port(ha.first): 0})
 
 
+def hide(ha, seat):
+    """Hold a replica as its guard does. No guard runs here, so nothing but a run releases it."""
+    held = ("replica-announced", "no", "replica-priority", 0, "repl-diskless-sync-delay", 2147483647)
+    assert ha.call(seat, "CONFIG", "SET", *held) == b"OK"
+    for sentinel in ha.machine.environment.mode.topology.sentinels:
+        ha.wait(lambda at=sentinel: len(ha.call(at, "SENTINEL", "REPLICAS", "cache")) == 1)
+    assert ha.watch()["num-slaves"] == "2"
+
+
+def test_a_hidden_replica_is_counted_but_not_listed_until_a_deploy_releases_it(ha):
+    hide(ha, ha.first)
+    assert ha.priorities() == {ha.port(ha.second): 100}
+    ha.machine.deploy()
+    assert ha.priorities() == {ha.port(ha.first): 100, ha.port(ha.second): 100}
+
+
+def test_a_recovery_promotes_a_replica_that_got_its_copy_and_is_still_hidden(ha):
+    ha.call(ha.primary, "SET", "key", 1)
+    ha.wait(lambda: ha.call(ha.first, "GET", "key") == b"1")
+    hide(ha, ha.first)
+    for lost in (ha.primary, ha.second):  # with their Sentinels, so that there is no election
+        ha.machine.kill(ha.port(lost))
+        ha.machine.kill(ha.port(lost) + 20_000)
+    with ha.machine.context() as context:
+        ha.machine.environment.mode.promote(context, ha.first, deposes=False)
+    ha.wait(lambda: ha.call(ha.first, "ROLE")[0] == b"master")
+    assert ha.call(ha.first, "GET", "key") == b"1"
+
+
 def test_a_removed_password_ends_no_link_but_a_sentinel_logs_in_again_when_it_gets_one(ha):
     ha.call(ha.primary, "ACL", "SETUSER", "default", "resetpass", ">other")
     default = parse_users(ha.call(ha.primary, "ACL", "LIST"))["default"]

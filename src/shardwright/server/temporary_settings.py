@@ -72,6 +72,8 @@ PREFERRED_REPLICA = TemporarySetting("replica-priority", "1", "failover", Undo.A
 SAVED_BY_SENTINELS = (RARE_PINGS, WRITES_WAIT, PREFERRED_REPLICA)
 """Sentinels make a server rewrite its file while it has these. An adopted server starts from that file, so it must be
 rewritten again when they are undone."""
+HIDDEN = TemporarySetting("replica-announced", "no", "first sync", Undo.ANY_RUN, "yes", sharded=False)
+"""Sentinels leave such a replica out of `SENTINEL REPLICAS`. The guard sets it, and a run undoes it only after the hold."""
 NO_LAST_SAVE = TemporarySetting(ON_EXIT, "nosave", "restart", Undo.ANY_RUN, "default", beside=("appendonly", "yes"))
 FAST_GOSSIP = TemporarySetting("cluster-ping-interval", "1", "promotion", Undo.ANY_RUN, "0", sharded=True)
 CLOSING_LINKS = TemporarySetting("cluster-link-sendbuf-limit", "1", "change of TLS", Undo.ANY_RUN, "0", sharded=True)
@@ -118,7 +120,7 @@ only in memory, so they end together.
 
 TABLE = (
     *(WRITES_WAIT, RARE_PINGS, PREFERRED_REPLICA, NO_LAST_SAVE, FAST_GOSSIP, CLOSING_LINKS, *STOP_FENCE, STOPPING),
-    *(NODE_TIMEOUT, NO_ELECTIONS, COPY_AT_ONCE, COPY_ON_REQUEST, REPLICA_MIGRATION, DOWN_AFTER),
+    *(NODE_TIMEOUT, NO_ELECTIONS, COPY_AT_ONCE, COPY_ON_REQUEST, HIDDEN, REPLICA_MIGRATION, DOWN_AFTER),
     *(LAST_SAVE, FENCE, FENCE_LAG, NO_CLIENT_LIMIT, *WHILE_RESTORING),
 )
 """In the order of undoing: a row comes before the one that it is `beside`."""

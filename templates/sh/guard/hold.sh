@@ -26,6 +26,9 @@ repl-diskless-sync-max-replicas 0 0'
 unelectable='cluster-replica-no-failover yes no'
 [ "$mode" = cluster ] || unelectable='replica-priority 0 100'
 serves_nobody='replica-serve-stale-data no yes'
+# Sentinels then leave it out of their list for clients. They leave it out for a recovery, too, so a replica with data is never hidden.
+[ "$mode" = cluster ] || serves_nobody="$serves_nobody
+replica-announced no yes"
 
 # A replica with data may have missed any number of writes, so it is held, too, but serves clients. Its delay is as endless, and tells
 # its primary how new its files are: it is the time of their last write, counted from here so that it fits.

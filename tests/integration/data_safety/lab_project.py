@@ -31,6 +31,7 @@ security: {password: {env: CACHE_PASSWORD}}
 USUAL = {
     "repl-diskless-sync-delay": lambda value: int(value) < 60,
     "replica-serve-stale-data": lambda value: value == "yes",
+    "replica-announced": lambda value: value == "yes",
     "replica-priority": lambda value: value != "0",
     "cluster-replica-no-failover": lambda value: value == "no",
 }

@@ -114,6 +114,31 @@ def test_a_primary_that_died_a_moment_ago_does_not_take_its_replicas_back_in_tim
     assert [deployed.at(port).exists("k0", "k999") for port in deployed.ports] == [2, 2, 2]
 
 
+def test_an_empty_replica_is_offered_to_readers_only_once_it_has_its_copy(deployed: Deployment) -> None:
+    """No run takes part, so the guard alone must end that."""
+    primary, empty = deployed.at(deployed.primary()), min(deployed.replicas())
+    sentinels = [deployed.at(port + 20_000) for port in deployed.ports]
+    primary.set("greeting", "hello")
+    await_replication(primary, 2)
+    primary.config_set("repl-diskless-sync-delay", 3600)
+    try:
+        deployed.kill(empty)
+        data = deployed.base / f"data/{deployed.name}/{empty}"
+        shutil.rmtree(data / "appendonlydir")
+        (data / "dump.rdb").unlink(missing_ok=True)
+        deployed.script("service", "start", empty)
+        run_id = deployed.at(empty).info("server")["run_id"]
+        wait_for(lambda: all(run_id in str(one.execute_command("SENTINEL INFO-CACHE", "cache")) for one in sentinels))
+
+        assert [deployed.client.slave_for("cache").get("greeting") for _ in range(30)] == [b"hello"] * 30
+        assert deployed.at(empty).info("replication")["master_link_status"] == "down"
+    finally:
+        primary.config_set("repl-diskless-sync-delay", 0)
+    wait_for(lambda: empty in deployed.replicas(), limit=LIMIT)
+    assert deployed.at(empty).get("greeting") == "hello"
+    assert is_proved(deployed.run())
+
+
 def stop_under_a_writer(made: Deployment, ca: Path | None = None) -> None:
     """Stop the primary, and start it again. No Sentinel misses it in time, so only a handover can replace it."""
     old, watching = made.primary(), [port + 20_000 for port in made.ports[:3]]

@@ -26,7 +26,7 @@ class Member:
         self.role, self.follows = kind, None
         self.unanswered_since = self.answered = self.role_since = self.follows_since = self.clock.now()
         self.pinged = self.greeted = self.informed = self.connected = self.down_since = NEVER
-        self.is_down = self.sees_primary_down = False
+        self.is_down = self.sees_primary_down = self.is_hidden = False
         self.vote = ("*", 0)
 
     def tick(self, now: float) -> None:
@@ -85,6 +85,8 @@ class Member:
         if follows != self.follows:
             self.follows_since = now
         self.role, self.follows, self.run_id = info["role"], follows, info["run_id"]
+        if follows:
+            self.is_hidden = info["replica_announced"] == "0"
         self.watch.learn_from(self)
 
     def on_vote(self, reply: object) -> None:

@@ -103,6 +103,7 @@ class Replication:
                 "master_sync_in_progress": 0,
                 "slave_repl_offset": self.offset,
                 "slave_priority": self.server.settings["replica-priority"],
+                "replica_announced": int(self.server.settings["replica-announced"] == "yes"),
             }
             if not self.up:
                 fields["master_link_down_since_seconds"] = int(self.clock.now() - self.since) if self.has_copied else -1

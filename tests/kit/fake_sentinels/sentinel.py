@@ -122,10 +122,10 @@ class Sentinel(Process):
         fields = watch.primary.fields()
         fields["flags"] += ",o_down" * watch.is_down + ",failover_in_progress" * bool(watch.failover)
         options = {name: value for name, value in watch.options.items() if not name.startswith("auth-")}
-        return _flat({**fields, **options, "config-epoch": watch.epoch})
+        return _flat({**fields, **options, "config-epoch": watch.epoch, "num-slaves": len(watch.replicas)})
 
     def do_sentinel_replicas(self, _client: Connection, _name: str) -> object:
-        return [_flat(replica.fields()) for replica in self.watch.replicas.values()]
+        return [_flat(replica.fields()) for replica in self.watch.replicas.values() if not replica.is_hidden]
 
     def do_sentinel_sentinels(self, _client: Connection, _name: str) -> object:
         return [_flat(peer.fields()) for peer in self.watch.peers.values()]

@@ -47,6 +47,7 @@ KINDS = "services,configmaps,secrets,networkpolicies,poddisruptionbudgets,statef
 HELD = {
     "repl-diskless-sync-delay": "2147483647",
     "replica-serve-stale-data": "no",
+    "replica-announced": "no",
     "replica-priority": "0",
     "cluster-replica-no-failover": "yes",
 }

@@ -36,7 +36,7 @@ from shardwright.spec.model import HOURLY_SAVE
 REASON = "you asked for it"
 _PASSING = ("nodes-silent", "sentinels-unsettled")
 """Refusals that end by themselves if an earlier run was killed during a restart or a failover."""
-_LENT = ("replica-priority", "repl-diskless-sync-delay")
+_LENT = ("replica-priority", "replica-announced", "repl-diskless-sync-delay")
 """A planned failover with Sentinels, or the hold of a replica that has restarted, changes these for a moment."""
 
 

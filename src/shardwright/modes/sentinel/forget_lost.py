@@ -23,14 +23,27 @@ def forget_phases(state: State) -> Iterator[Phase]:
 
     Those that know a real address go first: they could attach a released server again, and the others can't.
     """
-    for seat, watch in sorted(state.watches.items(), key=lambda pair: not real_strangers(state, pair[1])):
+
+    def knows_real_address(watch: Watch) -> bool:
+        return bool(real_strangers(state, watch)) or _hides_lost_replica(state, watch)
+
+    for seat, watch in sorted(state.watches.items(), key=lambda pair: not knows_real_address(pair[1])):
         strange = strangers(state, watch)
-        if strange and all(
+        if (strange or _hides_lost_replica(state, watch)) and all(
             known.lost or at in state.departed or at[0] == RELEASED
             for at, known in (*watch.replicas.items(), *watch.sentinels.items())
             if at in strange
         ):
             yield forget_phase(seat)
+
+
+def _hides_lost_replica(state: State, watch: Watch) -> bool:
+    """Whether a Sentinel knows a replica that has left before its first copy. Only its count shows that."""
+    ours = {view.at for view in state.servers.values()} | {(one.address, one.port) for one in state.silences.values()}
+    listed = {watch.primary, *watch.replicas}
+    # Somebody may run a hidden replica on purpose. The Sentinel would find that again at once.
+    others = {at for view in state.servers.values() for at in view.links}
+    return watch.hidden > len((ours | others) - listed)
 
 
 def forget_phase(sentinel: Seat) -> Phase:

@@ -43,7 +43,9 @@ def living_state(state: State) -> State:
     for seat, watch in state.watches.items():
         replicas = {at: known for at, known in watch.replicas.items() if at in asked}
         others = {at: known for at, known in watch.sentinels.items() if at in asked}
-        sentinels[seat] = replace(sentinels[seat], watch=replace(watch, replicas=replicas, sentinels=others))
+        hidden = min(watch.hidden, sum(view.hidden for view in state.servers.values()))
+        living = replace(watch, replicas=replicas, sentinels=others, hidden=hidden)
+        sentinels[seat] = replace(sentinels[seat], watch=living)
     return replace(state, sentinels=sentinels)
 
 

@@ -145,14 +145,16 @@ def parse_watch(primary: Reply, replicas: Reply, quorum: Reply, sentinels: Reply
     """
     said = _fields(primary)
     flags = said.get("flags", "").split(",")
+    listed = parse_known(replicas)
     return Watch(
         primary=_address(said),
         doubts=tuple(printable(flag) for flag in flags if flag not in _WELL),
         epoch=number(said, "config-epoch"),
         options=said,
-        replicas=parse_known(replicas),
+        replicas=listed,
         sentinels=parse_known(sentinels),
         no_quorum=printable(quorum.message) if isinstance(quorum, ReplyError) else "",
+        hidden=max(0, number(said, "num-slaves") - len(listed)),
     )
 
 

@@ -59,6 +59,7 @@ from shardwright.modes.sentinel.state import State, awaits_release, busy, outvot
 from shardwright.modes.sentinel.switchover import cleanup_phase
 from shardwright.modes.sentinel.topology import PRIORITY, Topology
 from shardwright.modes.sentinel.vanished_servers import vanished_hazards
+from shardwright.server.temporary_settings import HIDDEN
 
 COPY_LIMIT = 3600.0
 """Time limit in seconds for a full copy to the replicas."""
@@ -211,8 +212,9 @@ def _buffers(topology: Topology, state: State, primary: Seat) -> list[Configure]
 
 
 def _releases(topology: Topology, state: State, seats: Sequence[Seat]) -> Iterator[Configure]:
-    """Let held servers feed replicas and be elected. The guard does that, too, but a plan does not rely on it."""
-    wanted = {name: value for name, value in topology.settings if name in (COPY_DELAY, PRIORITY)}
+    """Let held servers be offered, feed replicas and be elected. The guard does that, too, but may have ended."""
+    wanted = {HIDDEN.name: HIDDEN.default}
+    wanted |= {name: value for name, value in topology.settings if name in (HIDDEN.name, COPY_DELAY, PRIORITY)}
     for seat in seats:
         if is_held(state.servers[seat]) or awaits_release(state.servers[seat]):
             yield from setting_steps(seat, state.servers[seat], wanted)

@@ -17,6 +17,7 @@ from shardwright.model.server_modules import ModuleState
 from shardwright.model.wire import Silence
 from shardwright.modes.sentinel.topology import ANNOUNCED_IP, PRIORITY, Topology
 from shardwright.server.load import ServerLoad
+from shardwright.server.temporary_settings import HIDDEN
 
 Address = tuple[str, int]
 """IP address and client port."""
@@ -110,6 +111,11 @@ class ServerView:
         return self.settings.get(ANNOUNCED_IP) == RELEASED
 
     @property
+    def hidden(self) -> bool:
+        """Whether it tells Sentinels to leave it out of their list of replicas."""
+        return HIDDEN.pair in self.settings.items()
+
+    @property
     def port(self) -> int:
         """The port for clients."""
         return self.at[1]
@@ -143,9 +149,10 @@ class Watch:
         doubts: flags that say the primary is not healthy, such as ``s_down``.
         epoch: the number of the failover that made it the primary.
         options: the Sentinel's options for this primary, by their names in `SENTINEL SET`.
-        replicas: the replicas that the Sentinel knows, including lost ones.
+        replicas: the replicas that the Sentinel lists, including lost ones.
         sentinels: the other Sentinels that it knows, including lost ones.
         no_quorum: why the Sentinels could not agree on a failover now, as reported; empty if they could.
+        hidden: how many more replicas it knows. They were `hidden` when they last answered, so it gives no address.
     """
 
     primary: Address
@@ -155,6 +162,7 @@ class Watch:
     replicas: Mapping[Address, Known]
     sentinels: Mapping[Address, Known]
     no_quorum: str
+    hidden: int = 0
 
 
 @frozen
@@ -289,8 +297,9 @@ def incomplete(topology: Topology, state: State, excused: Collection[Seat] = ())
         return lacking
     others, replicas = len(state.watches) - 1, len(topology.nodes) - 1  # idle Sentinels are unknown to the others
     for seat, watch in state.watches.items():
-        if len(watch.sentinels) < others or len(watch.replicas) < replicas:
-            known = f"now {len(watch.sentinels)} and {len(watch.replicas)}"
+        found = count_replicas(watch, state)
+        if len(watch.sentinels) < others or found < replicas:
+            known = f"now {len(watch.sentinels)} and {found}"
             return f"{seat} does not know all {others} other Sentinels and {replicas} replicas yet ({known})"
         if lost := unreached(watch, state):
             return f"{seat} does not reach {lost[0]}"
@@ -299,6 +308,12 @@ def incomplete(topology: Topology, state: State, excused: Collection[Seat] = ())
         if watch.no_quorum:  # a Sentinel needs a moment to notice that others are back
             return f"{seat}: {watch.no_quorum}"
     return unsettled(state)
+
+
+def count_replicas(watch: Watch, state: State) -> int:
+    """How many replicas a Sentinel knows. One that it does not list counts only if a server may still be hidden."""
+    unlisted = [view for view in state.servers.values() if view.hidden and view.at not in watch.replicas]
+    return len(watch.replicas) + min(watch.hidden, len(unlisted) + len(state.silences))
 
 
 def serves_alone(topology: Topology, state: State) -> bool:

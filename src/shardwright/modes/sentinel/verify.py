@@ -26,7 +26,7 @@ from shardwright.model.wording import count
 from shardwright.modes.sentinel.domain_losses import domain_losses
 from shardwright.modes.sentinel.forget_lost import strangers
 from shardwright.modes.sentinel.standalone import standalone_findings
-from shardwright.modes.sentinel.state import Address, ServerView, State, unreached
+from shardwright.modes.sentinel.state import Address, ServerView, State, count_replicas, unreached
 from shardwright.modes.sentinel.topology import ANNOUNCED_IP, ANNOUNCED_PORT, Topology
 from shardwright.server.limits import replicas_to_write
 
@@ -154,9 +154,10 @@ def _quorum(topology: Topology, state: State) -> Iterator[Finding]:
 def _known(topology: Topology, state: State) -> Iterator[Finding]:
     """Every Sentinel must know all replicas and other Sentinels, and no others: dead ones count in votes."""
     others, replicas = len(topology.sentinels) - 1, len(topology.nodes) - 1
-    wrong = {s: w for s, w in state.watches.items() if (len(w.sentinels), len(w.replicas)) != (others, replicas)}
-    for seat, watch in wrong.items():
-        text = f"{seat} knows {len(watch.sentinels)} other Sentinels and {count(len(watch.replicas), 'replica')}"
+    counts = {seat: (len(watch.sentinels), count_replicas(watch, state)) for seat, watch in state.watches.items()}
+    wrong = {seat: found for seat, found in counts.items() if found != (others, replicas)}
+    for seat, (known_sentinels, known_replicas) in wrong.items():
+        text = f"{seat} knows {known_sentinels} other Sentinels and {count(known_replicas, 'replica')}"
         hint = f"{DEPLOY}  makes the Sentinels forget members that are down; stop any extra ones first"
         yield Finding("sentinel-counts", Severity.ERROR, str(seat), f"{text}, wanted {others} and {replicas}", hint)
     for seat, watch in state.watches.items():
@@ -275,7 +276,7 @@ def wrong_addresses(state: State) -> Iterator[Finding]:
     The Sentinels then know the right number of members, but can't use this one in a failover.
     """
     for seat, server in state.staying.items():
-        attached = server.primary in state.named and server.primary_link_up
+        attached = server.primary in state.named and server.primary_link_up and not server.hidden
         if text := _announces(seat, server) or (attached and _mistaken(seat, server.at, state)):
             reconnect = "CLIENT KILL TYPE master"  # a replica announces its address when it connects
             announce = f"CONFIG SET {ANNOUNCED_IP} {server.at[0]} {ANNOUNCED_PORT} 0"

@@ -16,7 +16,8 @@ from tests.kit.fake_sentinels.server import Server
 DOWN_AFTER = "down-after-milliseconds"
 NOBODY = ("127.0.0.1", 0)
 DELAY, PRIORITY = "repl-diskless-sync-delay", "replica-priority"
-EMPTY = {DELAY: ENDLESS, "repl-diskless-sync-max-replicas": "0", PRIORITY: "0", "replica-serve-stale-data": "no"}
+SERVES_NOBODY = {"replica-serve-stale-data": "no", "replica-announced": "no"}
+EMPTY = {DELAY: ENDLESS, "repl-diskless-sync-max-replicas": "0", PRIORITY: "0", **SERVES_NOBODY}
 UNSYNCED = {DELAY: "700000000", PRIORITY: "0"}
 
 

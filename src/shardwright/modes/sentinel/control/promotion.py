@@ -25,6 +25,7 @@ from shardwright.modes.sentinel.topology import PRIORITY, Topology
 from shardwright.ports import Transport
 from shardwright.server.commands import config_set
 from shardwright.server.replies import Unreadable, number
+from shardwright.server.temporary_settings import HIDDEN
 from shardwright.waiting import Wait
 
 _DOWN_AFTER = "down-after-milliseconds"
@@ -43,6 +44,8 @@ def promote(topology: Topology, context: RunContext, seat: Seat, *, deposes: boo
     if not deposes and any(other.primary is None for other in state.staying.values()):
         return
     if state.at(view.primary) is None and state.watches:
+        if view.hidden:  # it got its copy, and nobody has released it
+            context.transport.ask({seat: (HIDDEN.command(HIDDEN.default),)}, timeout=TIMEOUT)
         with _preferring(seat, topology, context.transport):
             _force_failover(topology, context, seat, state)
         return
