@@ -384,6 +384,18 @@ def test_each_node_of_a_cluster_has_an_exporter(empty: SentinelPods) -> None:
 
 
 @pytest.mark.long
+def test_sentinels_answer_as_redis_and_offer_a_new_replica_only_with_its_copy(empty: SentinelPods) -> None:
+    empty.pods.write(MODE)
+    empty.deploy()
+    empty.client().set("kept", "1")
+    as_redis = lines("settings: {extended-redis-compatibility: yes}")
+    empty.pods.write(MODE, as_redis)
+    empty.deploy()
+    assert {empty.at(name, 26379).execute_command("HELLO", 3)["server"] for name in empty.names} == {"redis"}
+    assert "nothing was changed" in empty.deploy()
+
+
+@pytest.mark.long
 def test_open_sentinels_and_a_share_of_memory_come_and_go(empty: SentinelPods) -> None:
     def are_open() -> set[bool]:
         return {logs_in(name + empty.domain, 26379, None) for name in empty.names}

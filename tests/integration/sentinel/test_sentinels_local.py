@@ -189,6 +189,22 @@ def test_a_primary_hands_over_before_it_stops_and_returns_as_a_replica(deployed:
 
 
 @pytest.mark.long
+def test_sentinels_answer_as_redis_while_their_servers_do(tmp_path: Path) -> None:
+    with block(3) as ports, ExitStack() as stack:
+        made = Deployment(tmp_path, ports)
+        stack.callback(made.end)
+        assert is_proved(made.run())
+        runs = [made.at(port).info()["run_id"] for port in ports]
+        everyone = [*ports, *(port + 20_000 for port in ports)]
+        for more, name in (("settings: {extended-redis-compatibility: yes}", "redis"), ("", "valkey")):
+            made.write(made.spec(more))
+            assert is_proved(made.run())
+            assert [made.at(port).execute_command("HELLO", 3)["server"] for port in everyone] == [name] * 6
+            assert made.run().changed_nothing
+        assert [made.at(port).info()["run_id"] for port in ports] == runs
+
+
+@pytest.mark.long
 def test_a_typo_in_a_sentinels_own_file_is_named_and_without_the_file_it_is_told_again(deployed: Deployment) -> None:
     port = deployed.ports[1] + 20_000
     deployed.kill(port)

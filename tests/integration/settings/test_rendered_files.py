@@ -42,6 +42,7 @@ CASES = [pytest.param((one, ""), id="-".join(one), marks=[pytest.mark.long] * (o
 CASES.append(pytest.param((FORKED, "Server v=7.2.7 sha=0"), id="redis-7.2-as-valkey-7.2"))
 PASSWORDS = {"DEFAULT": CANARY} | {role.name: f"the-password-of-{role}" for role in Role}
 TLS_FIELDS = {"certificate_users": True, "peer_name": "members.example"}
+AS_REDIS = "extended-redis-compatibility"
 
 
 class Host:
@@ -107,11 +108,12 @@ class Host:
         """The fields that bring further lines, as far as a deploy accepts them here."""
         tls = {name: value for name, value in TLS_FIELDS.items() if self.blueprint("standalone", tls={name: value})}
         roles = [role.value for role in Role if role not in (Role.NONE, Role.SENTINEL)]
+        as_redis = {AS_REDIS: "yes"} if table(self.product, self.version).get(AS_REDIS) else {}
         return {
             "tls": tls or True,
             "users": {role: {"role": role, "password": {"env": role.upper()}} for role in roles},
             "modules": [str(build_module(self.directory / "tally.so"))],
-            "settings": {"maxmemory": "8gb"},
+            "settings": {"maxmemory": "8gb", **as_redis},
             "persistence": {"aof": False, "save": []},
         }
 
@@ -146,7 +148,8 @@ def test_servers_and_sentinels_start_with_all_our_own_directives(host):
     if host.product == "valkey":
         renderable.remove(LAZY_FLUSH)
     untried = (renderable - tried) | (in_template("sentinel.conf.j2") - tried_by_sentinel)
-    assert untried <= {"availability-zone", "tls-auth-clients-user", "tls-expected-peer-name"}, "add to `all_fields`"
+    only_in_some = {"availability-zone", "tls-auth-clients-user", "tls-expected-peer-name", AS_REDIS}
+    assert untried <= only_in_some, "add to `all_fields`"
     assert host.known(untried) == set(), "the server has these, so they must not be left out"
 
 

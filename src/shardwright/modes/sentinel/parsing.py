@@ -134,6 +134,8 @@ def parse_sentinel(at: Address, replies: Sequence[Reply]) -> SentinelView:
         run_id=printable(process.get("run_id", "")),
         pid=number(process, "process_id"),
         at=at,
+        # Valkey 7.2 lacks the setting, and always has this field.
+        as_redis="redis_mode" in process if product == "valkey" and not version.startswith("7.") else None,
     )
 
 

@@ -50,7 +50,7 @@ def processes(spec: ClusterSpec, topology: Topology) -> dict[Seat, tuple[Process
         SENTINEL,
         "sentinel",
         {"client": PORT_DISTANCE},
-        (ProcessFile("conf", partial(_sentinel_configuration, spec), secret=closed),),
+        (ProcessFile("conf", partial(_sentinel_configuration, spec, topology), secret=closed),),
         arguments=("--sentinel",),
         keeps=("sentinel",),
     )
@@ -75,7 +75,7 @@ def _handover_login(spec: ClusterSpec) -> str:
     return render("server/login.j2", values)
 
 
-def _sentinel_configuration(spec: ClusterSpec, home: Home) -> str:
+def _sentinel_configuration(spec: ClusterSpec, topology: Topology, home: Home) -> str:
     """The configuration file of a Sentinel.
 
     It does not name the primary: a command sets that once the Sentinel runs.
@@ -96,6 +96,7 @@ def _sentinel_configuration(spec: ClusterSpec, home: Home) -> str:
         "pidfile": home.pidfile,
         "log": home.log,
         "notify": home.notify,
+        "as_redis": topology.as_redis,
         "password": password.reveal() if password is not None else "",
         "login_user": login.user if login else "",
         "login_password": login.password.reveal() if login else "",

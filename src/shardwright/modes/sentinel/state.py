@@ -175,6 +175,7 @@ class SentinelView:
         watch: what it knows about this deployment's primary; None if it does not watch it.
         product, version, run_id, pid: see `ObservedProcess`.
         at: the address that was asked.
+        as_redis: whether it runs with `AS_REDIS`; None if its engine has no such setting.
     """
 
     tilt: bool
@@ -185,6 +186,7 @@ class SentinelView:
     run_id: str = ""
     pid: int = 0
     at: Address = ("", 0)
+    as_redis: bool | None = None
 
 
 @frozen

@@ -32,6 +32,8 @@ PRIORITY = "replica-priority"
 """The setting that decides which replica Sentinels promote: the one with the lowest value."""
 ANNOUNCED_IP, ANNOUNCED_PORT = "replica-announce-ip", "replica-announce-port"
 """The settings with the address that a replica tells its primary. Sentinels learn it from there."""
+AS_REDIS = "extended-redis-compatibility"
+"""The one setting of servers that Sentinels get, too. They have no `CONFIG SET`, so they read it only at their start."""
 OWN_DEFAULTS: Mapping[str, str] = MappingProxyType(
     {
         "min-replicas-to-write": "1",
@@ -116,6 +118,11 @@ class Topology:
     def standalone(self) -> bool:
         """Whether there is a single server, and no Sentinel."""
         return not self.options
+
+    @property
+    def as_redis(self) -> bool:
+        """Whether Valkey is to call itself Redis."""
+        return any((name.lower(), value.lower()) == (AS_REDIS, "yes") for name, value in self.settings)
 
     def leaving_out(self, hosts: Collection[str]) -> Topology:
         """A copy of this topology for a run that writes no files on these hosts."""

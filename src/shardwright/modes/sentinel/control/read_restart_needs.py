@@ -21,12 +21,14 @@ from shardwright.model.start_state import StartState
 from shardwright.modes.sentinel.control.observe import observe
 from shardwright.modes.sentinel.control.open_sentinels import still_closed
 from shardwright.modes.sentinel.state import SentinelView, State
-from shardwright.modes.sentinel.topology import Topology
+from shardwright.modes.sentinel.topology import AS_REDIS, Topology
 
 NEW_CERTIFICATE = ("it reads its new certificate at the start",)
 NEW_TLS = ("it reads its new TLS settings at the start",)
 OPENS = ("it opens to clients without a password at the start",)
 POD_OPENS = "its Sentinel opens to clients without a password at the start"
+NEW_NAME = (f"it reads {AS_REDIS} at the start",)
+POD_NEW_NAME = f"its Sentinel reads {AS_REDIS} at the start"
 
 
 @dataclass
@@ -66,6 +68,8 @@ class RestartNeeds(shared.RestartNeeds):
             return OPENS
         if seat in self.old_certificates:
             return NEW_CERTIFICATE
+        if start.rewritten and _has_other_name(topology, view):
+            return NEW_NAME
         return NEW_TLS if start.rewritten and "tls-port" in start.lines else ()
 
 
@@ -89,9 +93,10 @@ def restart_needs(topology: Topology, state: State, context: RunContext) -> tupl
     opening = _opening(state, context)
     closed_runs = [state.sentinels[seat].run_id for seat in opening]
     # In a pod, a Sentinel has no start of its own: it restarts with its server.
-    pods = {seat_name(seat) for seat in opening if seat not in starts}
+    reasons = dict.fromkeys(_misnamed(topology, state, context), POD_NEW_NAME) | dict.fromkeys(opening, POD_OPENS)
+    pods = {seat_name(seat): reason for seat, reason in reasons.items() if seat not in starts}
     starts = {
-        seat: replace(start, reason=start.reason or POD_OPENS) if seat.name in pods else start
+        seat: replace(start, reason=start.reason or pods[seat.name]) if seat.name in pods else start
         for seat, start in starts.items()
     }
     return topology, state, RestartNeeds(starts, told, old_certificates=old, closed_runs=closed_runs)
@@ -103,6 +108,17 @@ def _opening(state: State, context: RunContext) -> Collection[Seat]:
     return still_closed(state.sentinels, context.rotation) if writes_files else ()
 
 
+def _has_other_name(topology: Topology, sentinel: SentinelView) -> bool:
+    return sentinel.as_redis is not None and sentinel.as_redis != topology.as_redis
+
+
+def _misnamed(topology: Topology, state: State, context: RunContext) -> list[Seat]:
+    """The Sentinels that a restart makes answer as their servers do. That needs their new files."""
+    if context.rotation is None or not context.rotation.writes_files:
+        return []
+    return [seat for seat, view in state.sentinels.items() if _has_other_name(topology, view)]
+
+
 def _old_certificates(state: State, context: RunContext) -> tuple[Seat, ...]:
     return context.certificates.outdated(state.sentinels) if context.certificates is not None else ()
 
@@ -110,6 +126,7 @@ def _old_certificates(state: State, context: RunContext) -> tuple[Seat, ...]:
 def outdated_by_view(topology: Topology, state: State, context: RunContext) -> State:
     """Mark servers and Sentinels that need a restart according to their own views. For plans that are only shown."""
     outdated: dict[Seat, tuple[str, ...]] = dict.fromkeys(_old_certificates(state, context), NEW_CERTIFICATE)
+    outdated |= dict.fromkeys(_misnamed(topology, state, context), NEW_NAME)
     outdated |= dict.fromkeys(_opening(state, context), OPENS)
     outdated |= {seat: why for seat, view in state.servers.items() if (why := reasons_by_view(topology, view))}
     for seat, view in state.sentinels.items():
