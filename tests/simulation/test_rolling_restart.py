@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Collection, Mapping
 from contextlib import suppress
 from dataclasses import replace
@@ -351,3 +352,25 @@ def test_with_a_plan_that_was_read_only_its_restarts_are_done() -> None:
         assert build.restarted == restarted
     converge(scene.topology, context)
     assert len(build.restarted) == 6
+
+
+@pytest.mark.parametrize(("delay", "is_awaited"), [("5", False), ("8", True)], ids=["default", "chosen"])
+def test_a_restarted_replica_does_not_wait_for_others_to_share_its_sync(delay: str, is_awaited: bool) -> None:
+    """Until it has synced, its readers get old values."""
+    scene = Scene(topology(3, 1), ("valkey", "9.1.2"), ("valkey", "9.1.2"))
+    live = dict(scene.topology.live) | {"repl-diskless-sync-delay": delay}
+    scene.topology = replace(scene.topology, live=tuple(live.items()))
+    stale = Counter[str]()
+
+    def look() -> None:
+        stale.update(s.seat.name for s in scene.cluster.servers if s.running and not s.owned and not s.copying.up)
+
+    scene.cluster.clock.every(0.1, look)
+    transport = scene.cluster.transport()
+    files = {**AT_START, **live}
+    supervisor = Watched(scene.cluster, transport, scene.topology, product="valkey", version="9.1.2", settings=files)
+    outcome = scene.run(transport, supervisor)
+    assert sorted(supervisor.restarted) == sorted(scene.cluster.seats)
+    assert {stale[seat.name] >= 50 for seat in scene.cluster.seats} == {is_awaited}
+    assert {server.settings["repl-diskless-sync-max-replicas"] for server in scene.cluster.servers} == {"0"}
+    assert "max-replicas" not in str(outcome.phases), "a later phase had to undo it"

@@ -78,9 +78,9 @@ NO_LAST_SAVE = TemporarySetting(ON_EXIT, "nosave", "restart", Undo.ANY_RUN, "def
 FAST_GOSSIP = TemporarySetting("cluster-ping-interval", "1", "promotion", Undo.ANY_RUN, "0", sharded=True)
 CLOSING_LINKS = TemporarySetting("cluster-link-sendbuf-limit", "1", "change of TLS", Undo.ANY_RUN, "0", sharded=True)
 COPY_ON_REQUEST = TemporarySetting(
-    "repl-diskless-sync-max-replicas", "1", "first sync", Undo.ANY_RUN, "0", sharded=True
+    "repl-diskless-sync-max-replicas", "1", "first sync or restart", Undo.ANY_RUN, "0", sharded=True
 )
-"""Lets a held server feed replicas in spite of its endless delay."""
+"""Lets a held server feed replicas in spite of its endless delay, and spares a restarted replica the usual one."""
 NO_CLIENT_LIMIT = TemporarySetting("maxmemory-clients", "137000000000000", "move, restore or import", Undo.ANY_RUN, "0")
 STOPPING = TemporarySetting("acllog-max-len", "137", "stop", Undo.ANY_RUN, "128")
 """Only a mark, which ends with the process. It also says that a pause of writes is that of a stop, and safe to end."""

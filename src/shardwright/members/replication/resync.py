@@ -18,6 +18,8 @@ from shardwright.server.last_save import skips_last_save
 
 RESERVE = 2
 """The backlog should hold this many times the expected writes, because write traffic varies."""
+USUAL_DELAY = 5
+"""Seconds for which a primary waits by default before a full sync, so that several replicas can share it."""
 
 
 @frozen
@@ -40,12 +42,13 @@ class Resync:
     enough: int = 0
 
 
-def resync(server: ObservedServer, mates: Sequence[ObservedServer]) -> Resync | None:
+def resync(server: ObservedServer, mates: Sequence[ObservedServer], *, at_once: bool = False) -> Resync | None:
     """How the server comes back as a replica, whatever its role is now.
 
     Args:
         server: the server to restart.
         mates: the other servers with the same data. Without any, the result is None.
+        at_once: whether the run spares it the `USUAL_DELAY`. A primary then begins the sync within a second.
     """
     if not mates:
         return None
@@ -61,7 +64,9 @@ def resync(server: ObservedServer, mates: Sequence[ObservedServer]) -> Resync | 
     copied = (data or None) if keys else 0
     # The endless delay of a held server is not that of its primary.
     settings = next((view.settings for view in (server, *mates) if not has_hold(view.settings)), {})
-    delay = int(settings.get(COPY_DELAY, "5"))
+    delay = int(settings.get(COPY_DELAY, USUAL_DELAY))
+    if at_once and delay == USUAL_DELAY:
+        delay = 1
     return Resync(copied, away + delay + data / COPIED_BYTES, written, backlog, RESERVE * missed if resumes else 0)
 
 

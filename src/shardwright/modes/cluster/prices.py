@@ -93,7 +93,7 @@ def _phase(
     kinds = Counter(type(step) for step in phase.steps)
     moves = [_Move.of(step, weights.get(step.node)) for step in phase.steps if moved_slots(step)]
     taken = [step for step in phase.steps if isinstance(step, Replicate) and copies.is_new(step)]
-    back = [resync_of(step.node, state) for step in phase.steps if isinstance(step, Restart)]
+    back = [resync_of(step.node, state, at_once=True) for step in phase.steps if isinstance(step, Restart)]
     datasets = [*(_dataset(step, state, weights) for step in taken), *(r.copied for r in back if r is not None)]
     seconds = PHASE.get(phase.until, OTHER) + NODE * len(state.nodes) + PHASE_TRIPS * round_trip
     seconds += _moving_seconds(moves, round_trip)

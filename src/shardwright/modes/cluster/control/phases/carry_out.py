@@ -36,7 +36,7 @@ from shardwright.modes.cluster.control.phases.apply import PhaseSender, Refusal
 from shardwright.modes.cluster.control.phases.diagnose import bus_error, unmet_error
 from shardwright.modes.cluster.control.phases.elections import Elections
 from shardwright.modes.cluster.control.phases.refused_steps import already_done, may_retry, refused_error
-from shardwright.modes.cluster.control.phases.restart import changed_role
+from shardwright.modes.cluster.control.phases.restart import changed_role, delaying_primaries, syncing_at_once
 from shardwright.modes.cluster.control.phases.wait import PhaseWait
 from shardwright.modes.cluster.state import ClusterState
 from shardwright.modes.cluster.topology import Topology
@@ -69,7 +69,12 @@ class PhaseRunner:
         if await_saved(self._relied_on(phase, before), self.context):
             return None
         with self.context.frame.running(phase, stepwise=True) as progress:
-            after = self._send_and_wait(phase, before, progress, last=last)
+            if primaries := delaying_primaries(phase, before):
+                with syncing_at_once(primaries, self.context.transport):
+                    self._send_and_wait(phase, before, progress, last=last)
+                after = None  # the last look has seen the temporary setting
+            else:
+                after = self._send_and_wait(phase, before, progress, last=last)
         if repair := shrink_phase(phase, before.views, before.links):
             with self.context.frame.running(repair):
                 shrink_files(repair, self.context)

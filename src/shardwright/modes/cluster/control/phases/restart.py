@@ -8,8 +8,11 @@ cluster as whole. No fixed time decides.
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
+from contextlib import contextmanager
 
+from shardwright.members.replication.held_servers import COPY_DELAY
+from shardwright.members.replication.resync import USUAL_DELAY
 from shardwright.members.settings.restart_needs import has_wanted_version
 from shardwright.model.plan import Failover, Phase, Restart, Until
 from shardwright.model.seat import Seat
@@ -21,6 +24,7 @@ from shardwright.modes.cluster.state import ClusterState
 from shardwright.modes.cluster.topology import Topology
 from shardwright.ports import Answer, Transport
 from shardwright.server.replies import Unreadable, parse_fields, text_of
+from shardwright.server.temporary_settings import COPY_ON_REQUEST
 
 ROLLING = frozenset({Until.READY, Until.HANDED_OVER, Until.RESTARTED, Until.STARTED})
 
@@ -42,6 +46,27 @@ def changed_role(steps: Sequence[Restart], before: ClusterState, transport: Tran
         if now is not was:
             return f"{seat} is a {now.value} now, and was a {was.value}"
     return ""
+
+
+def delaying_primaries(phase: Phase, before: ClusterState) -> list[Seat]:
+    """The primaries that would keep a restarted replica waiting for others to share its full sync.
+
+    No other comes, and its readers get old values meanwhile. A delay that a user has chosen stays, and so does a hold.
+    """
+    replicas = [step.node for step in phase.steps if isinstance(step, Restart)]
+    primaries = {before.links[seat] for seat in replicas if seat in before.links}
+    usual = {COPY_DELAY: str(USUAL_DELAY), COPY_ON_REQUEST.name: COPY_ON_REQUEST.default}
+    return sorted(seat for seat in primaries if usual.items() <= before.views[seat].settings.items())
+
+
+@contextmanager
+def syncing_at_once(primaries: Sequence[Seat], transport: Transport) -> Iterator[None]:
+    """Meanwhile, these servers begin a full sync as soon as one replica asks. One that refuses only takes longer."""
+    try:
+        transport.ask(dict.fromkeys(primaries, (COPY_ON_REQUEST.command(),)), timeout=TIMEOUT)
+        yield
+    finally:
+        transport.ask(dict.fromkeys(primaries, (COPY_ON_REQUEST.command(COPY_ON_REQUEST.default),)), timeout=TIMEOUT)
 
 
 class RestartWait:
