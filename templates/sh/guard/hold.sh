@@ -26,9 +26,8 @@ repl-diskless-sync-max-replicas 0 0'
 unelectable='cluster-replica-no-failover yes no'
 [ "$mode" = cluster ] || unelectable='replica-priority 0 100'
 serves_nobody='replica-serve-stale-data no yes'
-# Sentinels then leave it out of their list for clients. They leave it out for a recovery, too, so a replica with data is never hidden.
-[ "$mode" = cluster ] || serves_nobody="$serves_nobody
-replica-announced no yes"
+# Sentinels leave such a replica out of their list. A recovery reads that list, too, so one with data is never hidden.
+hidden='replica-announced no yes'
 
 # A replica with data may have missed any number of writes, so it is held, too, but serves clients. Its delay is as endless, and tells
 # its primary how new its files are: it is the time of their last write, counted from here so that it fits.
@@ -59,7 +58,16 @@ hold_empty() {
     fi
     tell "this replica has no data: until it has copied its primary, it serves nobody and can't be elected"
     held=$held$newline$serves_nobody
+    if [ "$mode" = sentinel ] && another_serves_reads; then held=$held$newline$hidden; fi
     start_releaser
+}
+
+# Sentinels tell nobody when a replica is offered again. Lettuce and node-redis keep their last list, so if that had no replica,
+# their reads would fail for good. It asks all at once, so silent hosts cost `patience` only once.
+another_serves_reads() {
+    for where in $servers; do
+        { talk "${where%:*}" "${where##*:}" 'INFO replication' && says '^master_link_status:up' && echo yes; } &
+    done | grep -q yes
 }
 
 hold_unsynced() {

@@ -11,10 +11,12 @@ import shutil
 import signal
 import subprocess
 from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 import pytest
 import redis
+from redis.sentinel import Sentinel
 from tests.kit.kubernetes import KubernetesCluster
 from tests.kit.monitoring.logs import following
 from tests.kit.monitoring.metrics import labels, scrape
@@ -22,6 +24,7 @@ from tests.kit.pods.deployment import Pods, import_engine, pods_of
 from tests.kit.pods.sentinel_pods import MODE, SIDECARS, SentinelPods, import_programs, import_redis_7, no_write_lost
 from tests.kit.projects.certificates import openssl, served_certificate
 from tests.kit.projects.environments import CANARY, ROOT, logs_in
+from tests.kit.traffic.replica_reads import read_during_first_sync
 from tests.kit.waiting import await_replication, wait_for
 
 from shardwright.spec.model.sidecars import EXPORTER, HAPROXY
@@ -385,14 +388,31 @@ def test_each_node_of_a_cluster_has_an_exporter(empty: SentinelPods) -> None:
 
 @pytest.mark.long
 def test_sentinels_answer_as_redis_and_offer_a_new_replica_only_with_its_copy(empty: SentinelPods) -> None:
-    empty.pods.write(MODE)
+    empty.pods.write(MODE, lines("spread: none"))
     empty.deploy()
     empty.client().set("kept", "1")
-    as_redis = lines("settings: {extended-redis-compatibility: yes}")
-    empty.pods.write(MODE, as_redis)
+    as_redis = "settings: {extended-redis-compatibility: yes}"
+    empty.pods.write(MODE, lines("spread: none", as_redis))
     empty.deploy()
-    assert {empty.at(name, 26379).execute_command("HELLO", 3)["server"] for name in empty.names} == {"redis"}
+    assert ["redis_mode" in empty.at(name, 26379).info("server") for name in empty.names] == [True] * 3
     assert "nothing was changed" in empty.deploy()
+
+    primary, sentinels = empty.at(empty.primary()), [empty.at(name, 26379) for name in empty.names]
+    places = [(name + empty.domain, 26379) for name in empty.names]
+    application = Sentinel(places, sentinel_kwargs=empty.login, **empty.login)
+    primary.config_set("repl-diskless-sync-delay", 3600)
+    empty.pods.write(MODE, lines("spread: none", as_redis, "replicas: 4"))
+    with ThreadPoolExecutor(1) as pool:
+        growing = pool.submit(empty.deploy)
+        try:
+            wait_for(lambda: growing.done() or primary.info("replication")["connected_slaves"] == 4, limit=300)
+            empty.find_services()
+            for new in ("cache-server-3", "cache-server-4"):
+                assert read_during_first_sync(empty.at(new), sentinels, application, "kept") == {"1"}
+        finally:
+            primary.config_set("repl-diskless-sync-delay", 0)
+        growing.result()
+    assert len(application.discover_slaves("cache")) == 4
 
 
 @pytest.mark.long

@@ -23,6 +23,7 @@ from tests.kit.ports import block
 from tests.kit.projects.certificates import openssl, served_certificate
 from tests.kit.projects.environments import CANARY, NEXT, ROOT, logs_in, watched_arguments
 from tests.kit.projects.local_sentinels import LIMIT, Deployment, is_proved
+from tests.kit.traffic.replica_reads import read_during_first_sync
 from tests.kit.traffic.writer import writing
 from tests.kit.waiting import await_replication, wait_for
 
@@ -117,7 +118,6 @@ def test_a_primary_that_died_a_moment_ago_does_not_take_its_replicas_back_in_tim
 def test_an_empty_replica_is_offered_to_readers_only_once_it_has_its_copy(deployed: Deployment) -> None:
     """No run takes part, so the guard alone must end that."""
     primary, empty = deployed.at(deployed.primary()), min(deployed.replicas())
-    sentinels = [deployed.at(port + 20_000) for port in deployed.ports]
     primary.set("greeting", "hello")
     await_replication(primary, 2)
     primary.config_set("repl-diskless-sync-delay", 3600)
@@ -127,16 +127,45 @@ def test_an_empty_replica_is_offered_to_readers_only_once_it_has_its_copy(deploy
         shutil.rmtree(data / "appendonlydir")
         (data / "dump.rdb").unlink(missing_ok=True)
         deployed.script("service", "start", empty)
-        run_id = deployed.at(empty).info("server")["run_id"]
-        wait_for(lambda: all(run_id in str(one.execute_command("SENTINEL INFO-CACHE", "cache")) for one in sentinels))
-
-        assert [deployed.client.slave_for("cache").get("greeting") for _ in range(30)] == [b"hello"] * 30
-        assert deployed.at(empty).info("replication")["master_link_status"] == "down"
+        sentinels = [deployed.at(port + 20_000) for port in deployed.ports]
+        assert read_during_first_sync(deployed.at(empty), sentinels, deployed.client, "greeting") == {b"hello"}
     finally:
         primary.config_set("repl-diskless-sync-delay", 0)
     wait_for(lambda: empty in deployed.replicas(), limit=LIMIT)
     assert deployed.at(empty).get("greeting") == "hello"
     assert is_proved(deployed.run())
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("killed", ["nothing", "run", "guard"])
+def test_a_new_replica_is_offered_after_its_sync_by_the_run_or_by_the_guard(tmp_path: Path, killed: str) -> None:
+    with block(4) as ports, ExitStack() as stack:
+        made = Deployment(tmp_path, ports[:3])
+        stack.callback(made.end)
+        stack.callback(made.end_runs)
+        assert is_proved(made.run())
+        primary, new, spec = made.at(made.primary()), made.at(ports[3]), made.spec("replicas: 3")
+        primary.set("greeting", "hello")
+        await_replication(primary, 2)
+        primary.config_set("repl-diskless-sync-delay", 3600)
+        made.write(spec.replace(str(made.ports), str([*ports])))
+        run = made.start_shardwright("deploy", ".")
+        wait_for(lambda: primary.info("replication")["connected_slaves"] == 3, limit=LIMIT)
+        sentinels = [made.at(port + 20_000) for port in made.ports]
+        assert read_during_first_sync(new, sentinels, made.client, "greeting") == {b"hello"}
+
+        if killed == "run":
+            run.kill()
+        if killed == "guard":  # without its user, it can do no more than a dead one
+            new.acl_deluser("shardwright:guard")
+        primary.config_set("repl-diskless-sync-delay", 0)
+        said = run.communicate(timeout=LIMIT)
+        if killed == "run":
+            wait_for(lambda: ports[3] in made.replicas(), limit=LIMIT)
+        else:
+            assert run.returncode == 0, said
+        assert ports[3] in made.replicas()
+        assert new.get("greeting") == "hello"
 
 
 def stop_under_a_writer(made: Deployment, ca: Path | None = None) -> None:

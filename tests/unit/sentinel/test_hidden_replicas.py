@@ -1,4 +1,4 @@
-"""Sentinels count a replica with `replica-announced no`, but don't list it. The guard hides each empty replica so."""
+"""Sentinels count a replica with `replica-announced no`, but don't list it. The guard hides an empty replica so."""
 
 from __future__ import annotations
 

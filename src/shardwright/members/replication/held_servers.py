@@ -1,8 +1,7 @@
 """Recognises a server that the guard holds, because it has no data or has not synced. Pure.
 
-A held server feeds no replica. If it is a replica itself, it also serves no client, is offered to none, and can't be
-elected. The guard releases it after its first full copy. Only a plan releases a held primary.
-`templates/sh/guard/hold.sh` has the settings.
+A held server feeds no replica. If it is a replica itself, it also serves no client and can't be elected, and the guard
+releases it after its first full copy. Only a plan releases a held primary. `templates/sh/guard/hold.sh` has the settings.
 
 A replica that starts with data is only *unsynced*: it serves clients, but is not elected before it has reached its primary.
 The guard also releases it if it is promoted on purpose.

@@ -16,8 +16,8 @@ from tests.kit.fake_sentinels.server import Server
 DOWN_AFTER = "down-after-milliseconds"
 NOBODY = ("127.0.0.1", 0)
 DELAY, PRIORITY = "repl-diskless-sync-delay", "replica-priority"
-SERVES_NOBODY = {"replica-serve-stale-data": "no", "replica-announced": "no"}
-EMPTY = {DELAY: ENDLESS, "repl-diskless-sync-max-replicas": "0", PRIORITY: "0", **SERVES_NOBODY}
+EMPTY = {DELAY: ENDLESS, "repl-diskless-sync-max-replicas": "0", PRIORITY: "0", "replica-serve-stale-data": "no"}
+HIDDEN = {**EMPTY, "replica-announced": "no"}
 UNSYNCED = {DELAY: "700000000", PRIORITY: "0"}
 
 
@@ -34,11 +34,16 @@ class Guard:
             return False
         server.start(with_newer_file(self._text, server), *program)
         if server.saved_primary:
-            self._hold = UNSYNCED if server.keys else EMPTY
+            another_serves = any(one.replication.up for one in self._peers() if one.running)
+            self._hold = UNSYNCED if server.keys else HIDDEN if another_serves else EMPTY
             self._usual = {name: server.settings[name] for name in self._hold}
             server.settings |= self._hold
             self._release()
         return True
+
+    def _peers(self) -> list[Server]:
+        processes = self._server.network.processes.values()
+        return [one for one in processes if isinstance(one, Server) and one is not self._server]
 
     def _settle_role(self) -> bool:
         server = self._server
@@ -54,7 +59,7 @@ class Guard:
             return True
         if not self._has_crashed:
             return True
-        peers = [one for one in server.network.processes.values() if isinstance(one, Server) and one is not server]
+        peers = self._peers()
         heard = [one.replication for one in peers if one.running and isinstance(self._ask(one.at, "INFO"), str)]
         if not any(one.has_copied and one.primary in (server.at, None) for one in heard):
             return not others
