@@ -62,14 +62,6 @@ hold_empty() {
     start_releaser
 }
 
-# Sentinels tell nobody when a replica is offered again. Lettuce and node-redis keep their last list, so if that had no replica,
-# their reads would fail for good. It asks all at once, so silent hosts cost `patience` only once.
-another_serves_reads() {
-    for where in $servers; do
-        { talk "${where%:*}" "${where##*:}" 'INFO replication' && says '^master_link_status:up' && echo yes; } &
-    done | grep -q yes
-}
-
 hold_unsynced() {
     can_connect || return 0 # nothing would release it
     empty=''

@@ -188,6 +188,14 @@ refresh_sentinels() ( # SENTINELS: they read the priorities and offsets of repli
     wait
 )
 
+# Sentinels tell nobody when a replica is offered again. Lettuce and node-redis keep their last list, so if that had no replica,
+# their reads would fail for good. It asks all at once, so silent hosts cost `patience` only once.
+another_serves_reads() {
+    for where in $servers; do
+        { talk "${where%:*}" "${where##*:}" 'INFO replication' && says '^master_link_status:up' && echo yes; } &
+    done | grep -q yes
+}
+
 # A replica that has no primary refuses syncs. The Sentinels or a deploy set its role later.
 start_as_replica() { # ADDRESS:PORT of its primary, or nothing
     primary=${1:-127.0.0.1:0}

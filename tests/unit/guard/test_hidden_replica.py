@@ -27,6 +27,7 @@ echo "$held"
     ],
 )
 def test_it_is_hidden_only_while_another_replica_serves_the_readers(tmp_path, mode, links, is_hidden):
-    held = run(("guard/hold.sh",), SCRIPT, mode, " ".join(f"{link}:6379" for link in links), tmp_path).splitlines()
+    servers = " ".join(f"{link}:6379" for link in links)
+    held = run(("guard/hold.sh", "guard/sentinels.sh"), SCRIPT, mode, servers, tmp_path).splitlines()
     assert "replica-serve-stale-data no yes" in held
     assert ("replica-announced no yes" in held) is is_hidden
