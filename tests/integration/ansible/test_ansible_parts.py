@@ -12,7 +12,7 @@ import redis
 from tests.faults.engines import rebuilt_bundle
 from tests.kit.projects.ansible_runs import AnsibleResult, Played
 from tests.kit.projects.environments import CANARY, NEXT, client, logs_in
-from tests.kit.projects.local_cluster import Local, claimed
+from tests.kit.projects.local_cluster import STANDALONE, Local, claimed
 from tests.kit.waiting import wait_for
 
 pytestmark = [pytest.mark.engine, pytest.mark.long, pytest.mark.timeout(900)]
@@ -97,6 +97,18 @@ def test_a_killed_server_a_new_password_a_restart_and_other_persistence_in_one_p
     with clients(local, NEXT) as cluster:
         assert cluster.mget_nonatomic([*KEYS]) == [*KEYS.values()]
     assert (again := play(local, spec)).changed_nothing, again
+
+
+def test_a_change_by_hand_is_named_but_no_edit_whose_files_an_earlier_role_has_written(tmp_path) -> None:
+    with claimed(tmp_path) as local:
+        (tmp_path / "parts.yml").write_text(PLAY)
+        spec = STANDALONE.format(name=local.name, port=local.ports[0])
+        assert (done := play(local, spec + "settings: {maxmemory: 50mb, hz: 20}")).code == 0, done
+        client("127.0.0.1", local.ports[0]).config_set("hz", "50")
+        edited = "settings: {maxmemory: 60mb, hz: 20}\nusers: {default: {role: operator, rules: [-keys]}}"
+        assert (done := play(local, spec + edited)).code == 0, done
+        findings = json.loads((tmp_path / "reports/latest.json").read_text())["findings"]
+        assert [one["subject"] for one in findings if one["code"].startswith("drift-")] == ["hz"]
 
 
 def test_nothing_is_written_until_the_role_cluster_has_its_consent(tmp_path) -> None:

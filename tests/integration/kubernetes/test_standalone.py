@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import re
 import time
 from collections.abc import Iterator
 from pathlib import Path
@@ -48,6 +49,31 @@ def test_one_pod_gets_sentinels_with_consent_and_loses_no_write(made: SentinelPo
     pods.write(STANDALONE)
     code, said = pods.run("deploy", *CONSENT)
     assert (code, "[not-alone]" in said, len(pods.uids())) == (4, True, 3), said
+
+
+@pytest.mark.long
+def test_a_deploy_names_what_was_changed_by_hand_but_no_edit_of_the_spec(made: SentinelPods) -> None:
+    def write(hz: int, rules: str) -> None:
+        users = f"users: {{shop: {{role: app, password: {{env: NEXT_PASSWORD}}, rules: [{rules}]}}}}"
+        made.pods.write((MODE[0], f"mode: standalone\nsettings: {{hz: {hz}, timeout: 300}}\n{users}"))
+
+    def named(*words: str) -> set[str]:
+        code, said = made.pods.run(*words)
+        assert code == 0, said
+        return set(re.findall(r"warning: (?:on \S+ the user )?(\S+) (?:is \"|has other rights)", said))
+
+    write(20, "")
+    made.deploy()
+    write(30, "+keys")
+    assert named("deploy") == set()
+
+    server = made.at("cache-server-0")
+    server.execute_command("CONFIG", "SET", "timeout", "60", "notify-keyspace-events", "Egx")
+    server.execute_command("ACL", "SETUSER", "shop", "-del")
+    write(40, "+keys")
+    assert named("plan") == {"timeout", "shop"}
+    assert named("deploy") == {"timeout", "shop"}
+    assert named("restart", *CONSENT) == {"notify-keyspace-events"}
 
 
 @pytest.mark.long

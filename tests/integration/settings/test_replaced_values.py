@@ -6,6 +6,7 @@ from contextlib import closing
 
 import pytest
 import redis
+from tests.kit.engines.releases import release_or_skip
 from tests.kit.ports import block
 from tests.kit.projects.environments import CANARY, NEXT, client
 from tests.kit.projects.local_cluster import STANDALONE, claimed
@@ -35,6 +36,11 @@ def setting(port, name):
         return server.config_get(name)[name]
 
 
+def users_on(port):
+    """Redis 7.0 lists the rules of a user in any order."""
+    return [sorted(line.split()) for line in ask(port, "ACL", "LIST")]
+
+
 def replaced(findings):
     """The warnings by subject. Each must be there only once."""
     warnings = [one for one in findings if one["code"] in CODES and one["severity"] == "warning"]
@@ -60,12 +66,18 @@ def keep_password(deployment):
     path.write_text(NEXT)
 
 
-def test_the_lines_of_a_preview_keep_what_a_restart_would_drop(tmp_path, monkeypatch):
+@pytest.mark.parametrize(
+    "release", [None, pytest.param(("redis", "7.0"), marks=pytest.mark.long)], ids=["bundled", "redis"]
+)
+def test_the_lines_of_a_preview_keep_what_a_restart_would_drop(tmp_path, monkeypatch, release):
     with claimed(tmp_path) as local:
         variables = local.environ() | {"REPORTS_PASSWORD": REPORTS_PASSWORD}
         monkeypatch.setattr(local, "environ", variables.copy)
         port = local.ports[0]
         spec = STANDALONE.format(name=local.name, port=port)
+        if release is not None:  # it words the rules of a user in its own way
+            (tmp_path / "redis-server").symlink_to(release_or_skip(*release))
+            spec = spec.replace("engine: bundled", f"engine: {{product: redis, program: {tmp_path}/redis-server}}")
         keep_password(local)
         local.write(f"{spec}users:\n{SHOP}settings:\n  timeout: 300\n  hz: 20\n")
         run(local, "deploy")
@@ -79,7 +91,7 @@ def test_the_lines_of_a_preview_keep_what_a_restart_would_drop(tmp_path, monkeyp
         ask(port, "CONFIG", "SET", EVENTS, "Egx", "timeout", "60")
         ask(port, "ACL", "SETUSER", "shop", "-del")
         ask(port, "ACL", "SETUSER", "reports", "on", f">{REPORTS_PASSWORD}", "~report:*", "+get", "(~log +xadd)")
-        users = ask(port, "ACL", "LIST")
+        users = users_on(port)
         # The edit of hz is the user's own, and tcp-backlog needs a restart.
         edited = "settings:\n  hz: 30\n  tcp-backlog: 100\n"
         local.write(f"{spec}users:\n{SHOP}{edited}  timeout: 300\n")
@@ -97,7 +109,7 @@ def test_the_lines_of_a_preview_keep_what_a_restart_would_drop(tmp_path, monkeyp
         assert ask(port, "INFO")["run_id"] != process
         assert sorted(setting(port, EVENTS)) == sorted("Egx")
         assert setting(port, "timeout") == "60"
-        assert ask(port, "ACL", "LIST") == users
+        assert users_on(port) == users
         assert "config-refused" not in (local.directory / "reports/latest.json").read_text()
 
 

@@ -143,6 +143,11 @@ def test_edits_of_the_spec_and_our_own_settings_are_not_named(case, is_named):
     assert len(warnings(ROLL, **case)) == is_named
 
 
+def test_a_removed_setting_is_not_named_on_a_host_that_the_run_leaves_out():
+    servers = dict.fromkeys(SEATS, deployed(HZ_20)) | {A: replace(deployed(HZ_20), file=None)}
+    assert replaced_settings(topology_of(spec_of()), servers, effects_of([Configure(A, "hz", "10")])) == []
+
+
 @pytest.mark.parametrize(
     ("name", "value"),
     [

@@ -51,7 +51,9 @@ def _set_by_hand(topology: Servers, seat: Seat, servers: Mapping[Seat, LiveServe
         return
     settings = _spelt(settings_on(topology, seat.host), table)
     declared = _spelt(defaults_on(topology, seat.host), table) | settings
-    in_file = None if server.file is None else _spelt(server.file.settings, table)
+    # If the run leaves its host out, the files of the others stand in for its own.
+    owners = [server] if server.file is not None else servers.values()
+    files = [_spelt(one.file.settings, table) for one in owners if one.file is not None]
     ignored = temporary_names(server.settings)
     if "maxmemory" in dict(topology.settings) and "maxmemory" not in settings:
         ignored.add("maxmemory")  # it is a share, and the host's memory is unknown
@@ -65,10 +67,10 @@ def _set_by_hand(topology: Servers, seat: Seat, servers: Mapping[Seat, LiveServe
         # One of our defaults that a server has not got yet: see `due_defaults`.
         if name not in settings and _holds(directive, None, value):
             continue
-        if in_file is not None and _holds(directive, in_file.get(name), value):
+        if any(_holds(directive, file.get(name), value) for file in files):
             continue  # an earlier cluster.yml has asked for it
         # Under a file that is up to date, only CONFIG SET explains the value. Otherwise, an earlier `apply` may do so.
-        is_up_to_date = in_file is not None and in_file.get(name) == wanted
+        is_up_to_date = server.file is not None and files[0].get(name) == wanted
         peers = [_holds(directive, wanted, peer.settings.get(name, "")) for peer in servers.values()]
         if wanted is None or is_up_to_date or is_exception(peers):
             yield _Setting(name, value, wanted)
