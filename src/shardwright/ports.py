@@ -159,6 +159,14 @@ class Supervisor(Protocol):
         """Stop sending new clients to these servers or Sentinels, which are about to leave the deployment."""
         ...
 
+    def stop(self, nodes: Collection[Seat]) -> Mapping[Seat, str]:
+        """Keep these emptied servers from starting again, and stop them. Leaves out those that it does not run.
+
+        Returns:
+            The servers for which that failed, with the reason. The others may still be ending.
+        """
+        ...
+
     def last_words(self, node: Seat) -> str:
         """Return the end of this server's log; empty if it can't be read."""
         ...

@@ -100,7 +100,7 @@ def steps_of(made: Plan) -> list[tuple[str, frozenset[str]]]:
 
 @given(changes())
 @examples(80)
-def test_a_resharding_ends_in_the_topology_and_spares_redirect_or_are_isolated(
+def test_a_resharding_ends_in_the_topology_and_spares_redirect_or_stop(
     change: tuple[Stepwise, Topology],
 ) -> None:
     """No served slot loses its owner and no key is lost on the way: the world asserts that at each step."""
@@ -121,6 +121,8 @@ def test_a_resharding_ends_in_the_topology_and_spares_redirect_or_are_isolated(
         assert not server.myself.replica
         assert not server.store.values()
         assert not server.owned
+        if spare in known_to_clients:
+            assert server.running == (spare in redirecting)
     assert not any(node.leaving for node in fitted.nodes)
     assert len({n.host for s in fitted.shards for n in s.members}) == len(fitted.nodes)
 

@@ -1,9 +1,13 @@
 """Emptied servers stay members and redirect clients. They hold up no run, and never stand in for a member."""
 
+from contextlib import suppress
 from dataclasses import replace
 
 import pytest
 from tests.kit.fake_cluster.bus import BAN
+from tests.kit.fake_cluster.commands import execute
+from tests.kit.fake_cluster.session import Session
+from tests.kit.fake_cluster.supervisor import FakeSupervisor
 from tests.kit.fake_cluster.transport import Killed
 from tests.kit.simulation.simulations import deploy, judge, servers_for
 from tests.kit.simulation.strategies import topology
@@ -12,7 +16,9 @@ from tests.simulation.written_keys import lost, write
 
 from shardwright.errors import ShardwrightError
 from shardwright.members.run_context import RunContext
+from shardwright.model.plan import Shutdown
 from shardwright.model.report import Severity
+from shardwright.model.wire import ReplyError
 from shardwright.modes.cluster.control.converge import converge
 from shardwright.modes.cluster.control.run import form_and_verify
 
@@ -151,8 +157,89 @@ def test_spares_on_leaving_hosts_are_forgotten():
     leaving = replace(small, spares=(replace(small.spares[0], leaving=True), small.spares[1]))
     proved(leaving, cluster)
     assert not cluster[small.spares[0]].peers
+    assert not cluster[small.spares[0]].running
     assert cluster[small.spares[1]].ok
     assert judge(leaving, cluster) == []
+
+
+def with_leaving_shard(product="valkey"):
+    """A cluster of four shards, and the topology in which the hosts of the last one leave."""
+    large = topology(4, 1, product)
+    spares = tuple(replace(seat, leaving=True) for seat in large.shards[3].members)
+    return formed(large), replace(topology(3, 1, product), spares=spares)
+
+
+def ask_for_a_key(server):
+    """The first word of its error, if it runs and does not serve that key."""
+    reply = execute(server, Session(), [b"GET", b"key"]) if server.running else None
+    return reply.message.split()[0] if isinstance(reply, ReplyError) else ""
+
+
+@pytest.mark.parametrize(("asks_for", "least", "most"), [(0, 4, 8), (20, 24, 28), (1000, 39, 43)])
+def test_a_leaving_server_redirects_while_clients_ask_it_and_then_stops(asks_for, least, most):
+    cluster, small = with_leaving_shard()
+    primary, moments, refusals = cluster[small.spares[0]], [], []
+
+    def client():
+        if primary.owned or not primary.running:
+            return
+        moments.append(cluster.clock.now())
+        if moments[-1] - moments[0] < asks_for and ask_for_a_key(primary) != "MOVED":
+            refusals.append(moments[-1])
+
+    cluster.clock.every(0.1, client)
+    assert "spare-refuses-clients" not in codes(proved(small, cluster))
+    assert least <= moments[-1] - moments[0] <= most
+    assert len(refusals) <= 5
+    assert [seat for seat in small.spares if cluster[seat].running] == []
+    assert judge(small, cluster) == []
+    assert lost(cluster, KEYS) == []
+    assert not proved(small, cluster).changed
+
+
+@PRODUCTS
+@pytest.mark.parametrize("effect", range(1, 11))
+@pytest.mark.sampled(6)
+def test_the_next_run_stops_the_leaving_servers_of_a_killed_one(product, effect):
+    large = topology(3, 1, product)
+    cluster, small = formed(large), without_replicas(large)
+    small = replace(small, spares=tuple(replace(seat, leaving=True) for seat in small.spares))
+    transport = cluster.transport()
+    transport.fail_after(effect)
+    with suppress(Killed):  # some runs have fewer effects
+        converge(small, RunContext(transport, cluster.clock, cluster.prober()))
+    cluster.clock.sleep(1)
+    proved(small, cluster)
+    assert [seat for seat in small.spares if cluster[seat].running] == []
+    assert judge(small, cluster) == []
+    assert lost(cluster, KEYS) == []
+
+
+def test_a_server_that_has_left_and_runs_again_is_stopped_only_if_the_run_can_keep_it_down():
+    cluster, small = with_leaving_shard()
+    proved(small, cluster)
+    server = cluster[small.spares[0]]
+    cluster.start(server)
+
+    without_hosts = proved(small, cluster)
+    assert not without_hosts.changed
+    assert "spare-refuses-clients" in codes(without_hosts)
+
+    transport = cluster.transport()
+    supervisor = FakeSupervisor(cluster, transport, product="valkey", version=server.version, settings=SETTINGS)
+    outcome = converge(small, RunContext(transport, cluster.clock, supervisor=supervisor))
+    assert Shutdown(server.seat) in outcome.first.steps
+    assert not server.running
+
+
+def test_a_spare_that_has_lost_its_data_directory_joins_again_once_a_client_has_asked_it():
+    cluster, small = shrunk()
+    spare = cluster[small.spares[0]]
+    cluster.wipe(spare)
+    assert ask_for_a_key(spare) == "CLUSTERDOWN"
+    assert "spare-refuses-clients" not in codes(proved(small, cluster))
+    assert ask_for_a_key(spare) == "MOVED"
+    assert_all_redirect(small, cluster)
 
 
 def test_spares_forget_a_member_that_was_reinstalled():

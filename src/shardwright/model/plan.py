@@ -214,13 +214,28 @@ class Forget:
 
 @frozen
 class Reset:
-    """Delete all data of a node and make it forget its cluster. `keys` is the number of keys that this deletes."""
+    """Delete all data of a node and make it forget its cluster. `keys` is the number of keys that this deletes.
+
+    `after_clients`: first let it redirect its clients, until they have found the new owners of its slots.
+    """
 
     node: Seat
     keys: int
+    after_clients: bool = field(default=False, compare=False)
 
     def __str__(self) -> str:
-        return f"reset {self.node}" + (f", deleting {self.keys:,} keys" if self.keys else "")
+        manner = " once it has redirected its clients" if self.after_clients else ""
+        return f"reset {self.node}{manner}" + (f", deleting {self.keys:,} keys" if self.keys else "")
+
+
+@frozen
+class Shutdown:
+    """Stop `node`, which is empty and has left its cluster. Nothing of ours starts it again while it is leaving."""
+
+    node: Seat
+
+    def __str__(self) -> str:
+        return f"stop {self.node}, which is empty"
 
 
 @frozen
@@ -284,6 +299,7 @@ Step = (
     | MigrateSlots
     | CancelImport
     | Reset
+    | Shutdown
     | RewriteAof
     | SaveSnapshot
     | RefreshTimeSeries

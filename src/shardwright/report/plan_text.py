@@ -158,6 +158,7 @@ def _kind(step: Step) -> str:
         "CancelImport": "cancel an import of slots",
         "RestoreSlots": "restore keys",
         "Reset": "reset",
+        "Shutdown": "stop",
         "RewriteAof": "rewrite the append-only file",
         "SaveSnapshot": "save a snapshot",
         "RefreshTimeSeries": "refresh time series",

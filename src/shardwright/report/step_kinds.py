@@ -24,6 +24,7 @@ KINDS: Mapping[type[plan.Step], str] = {
     slot_steps.MigrateSlots: "MigrateSlots",
     slot_steps.CancelImport: "CancelImport",
     plan.Reset: "Reset",
+    plan.Shutdown: "Shutdown",
     plan.RewriteAof: "RewriteAof",
     backup.SaveSnapshot: "SaveSnapshot",
     plan.RefreshTimeSeries: "RefreshTimeSeries",

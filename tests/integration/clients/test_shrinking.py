@@ -2,9 +2,11 @@
 
 import json
 import os
+import shutil
 import signal
 import ssl
 from contextlib import ExitStack, closing
+from pathlib import Path
 
 import pytest
 import redis
@@ -12,6 +14,7 @@ from tests.kit.clients import IN_EVERY_RUN
 from tests.kit.clients.application import LASTING_LIBRARIES, application
 from tests.kit.engines.releases import release_cases, release_or_skip
 from tests.kit.failures.bad_disks import damage, kill_all
+from tests.kit.hints.advice import advised
 from tests.kit.projects.environments import CANARY, NEXT, client, logs_in
 from tests.kit.projects.local_cluster import claimed
 from tests.kit.repeating import repeating
@@ -212,6 +215,27 @@ def test_the_ports_of_spares_leave_the_spec(local):
     wait_for(lambda: sum("fail" in node["flags"] for node in ask(local.ports[0], "CLUSTER NODES").values()) == 2)
     deploy(local, 3, more=more)
     assert {len(ask(port, "CLUSTER NODES")) for port in local.ports} == {6}
+    assert_keys(local)
+
+
+@pytest.mark.long
+def test_a_spare_without_its_files_redirects_again_after_a_client_has_asked_it(local):
+    deploy(local, 4)
+    write_keys(local)
+    deploy(local, 3)
+    spare, _ = assert_spares_redirect(local, 2)
+    data = Path(ask(spare, "CONFIG GET", "dir")["dir"])
+    kill([spare])
+    shutil.rmtree(data / "appendonlydir")
+    for file in (*data.glob("*nodes*"), *data.glob("*.rdb"), *local.base.glob(f"config/*/{spare}.nodes.conf")):
+        file.unlink()
+    deploy(local, 3)
+    with pytest.raises(redis.exceptions.ClusterDownError):
+        ask(spare, "GET", KEYS[0])
+
+    assert advised("spare-refuses-clients", run(local, "verify").out, "shardwright") == "shardwright deploy ."
+    assert "spare-refuses-clients" not in deploy(local, 3).out
+    assert_spares_redirect(local, 2)
     assert_keys(local)
 
 

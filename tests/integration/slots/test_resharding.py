@@ -16,10 +16,10 @@ from tests.kit.loopback.clusters import Lab, assert_kept, assert_proved, fill, f
 from tests.kit.loopback.servers import Server
 from tests.kit.loopback.slot_moves import (
     SHORT,
-    assert_alone_and_empty,
     assert_empty_and_redirecting,
     assert_no_slot_is_open,
     assert_nothing_lost,
+    assert_stopped_and_empty,
     deploy_and_check,
     ends,
     formed,
@@ -125,7 +125,7 @@ def test_a_leaving_host_is_emptied_and_stays_forgotten(tmp_path: Path, binary: P
         assert report.healthy, report.findings
         assert found(report, "stay-forgotten")
         time.sleep(70)
-        assert_alone_and_empty(made, (0, 1))
+        assert_stopped_and_empty(made, (0, 1))
         rows = nodes_of(made[2])
         assert {r["port"] for r in rows.values()} == set(made.ports[2:])
         made.topology = wanted(made.servers[2:], 3)
@@ -144,7 +144,7 @@ def test_all_hosts_are_replaced_at_once(tmp_path: Path, binary: Path) -> None:
             made.topology = wanted(made.servers, 3, leaving=FIRST)
             made.deploy(allowed=("moves-most-slots",))
         assert not made.converge().changed
-        assert_alone_and_empty(made, FIRST)
+        assert_stopped_and_empty(made, FIRST)
         made.servers = made.servers[6:]
         made.topology = wanted(made.servers, 3)
         assert not made.converge().changed
@@ -325,7 +325,7 @@ def test_a_forgotten_host_that_comes_back_is_reported_and_removed(
         assert f"127.0.0.1:{made.ports[dead]}" in raised.value.message
         made.topology = wanted(made.servers, 3, leaving=(dead,), timeout=SHORT)
         deploy_and_check(made)
-        assert_alone_and_empty(made, (dead,))
+        assert_stopped_and_empty(made, (dead,))
 
 
 @releases("valkey-9.1", long=("redis-7.0", "redis-8.8"))

@@ -64,7 +64,10 @@ def config(s: FakeServer, session: Session, argv: list[bytes]) -> Reply:
     if sub == "rewrite":
         s.config_file = dict(s.settings)
         return OK
-    return _config_set(s, session, given) if sub == "set" else OK
+    if sub == "resetstat":
+        s.errors.clear()
+        return OK
+    return _config_set(s, session, given)
 
 
 def _config_set(s: FakeServer, session: Session, given: list[str]) -> Reply:

@@ -63,6 +63,7 @@ def execute(s: FakeServer, session: Session, argv: list[bytes]) -> Answered:
     if spec.keys is not None:
         elsewhere = redirect(s, session, spec, argv, asking)
         if elsewhere is not None:
+            s.errors[elsewhere.message.partition(" ")[0]] += 1
             return elsewhere
     if spec.writes:
         if s.is_paused and not s.myself.replica:
@@ -139,6 +140,11 @@ def _by_owner(
 
 def _to(word: str, slot: int, at: tuple[str, int, int]) -> ReplyError:
     return ReplyError(f"{word} {slot} {at[0]}:{at[1]}")
+
+
+def _shutdown(s: FakeServer, _session: Session, _argv: list[bytes]) -> Answered:
+    s.cluster.kill(s)
+    return PENDING  # the client then finds its connection closed
 
 
 def _ping(_s: FakeServer, _session: Session, argv: list[bytes]) -> Reply:
@@ -361,6 +367,7 @@ COMMANDS: dict[str, Spec] = {
     "incr": Spec(_incr, 2, 2, writes=True, keys=_one),
     "flushall": Spec(_flush, 1, writes=True),
     "function": Spec(_function, 2, writes=True),
+    "shutdown": Spec(_shutdown, 1, 2),
     "dbsize": Spec(_dbsize, 1, 1),
     "time": Spec(_time, 1, 1),
     "readonly": Spec(_mode("readonly", True), 1, 1),

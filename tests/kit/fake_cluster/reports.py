@@ -92,6 +92,7 @@ def info(s: FakeServer, sections: set[str]) -> str:
         "memory": _memory,
         "persistence": _persistence,
         "stats": lambda s: {"total_net_repl_input_bytes": s.copying.received},
+        "errorstats": lambda s: {f"errorstat_{word}": f"count={count}" for word, count in s.errors.items()},
         "replication": _replication,
         "keyspace": _keyspace,
         "cluster": _cluster,

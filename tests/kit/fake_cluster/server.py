@@ -7,6 +7,7 @@ persistence.
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Callable, Mapping
 from functools import partial
 from typing import TYPE_CHECKING
@@ -193,6 +194,7 @@ class FakeServer(DataFiles):
         self.first_update: float | None = None
         self.minority_at = -1e9
         self.ticks = 0
+        self.errors: Counter[str] = Counter()
         self.store = Store()
         self.store.load(self.dataset, self._expiries)
         self.copying = replication.Copying(self)

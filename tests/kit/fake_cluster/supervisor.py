@@ -72,6 +72,13 @@ class FakeSupervisor:
             raise Killed("after a restart")
         return {}
 
+    def stop(self, nodes: Collection[Seat]) -> Mapping[Seat, str]:
+        """See `ports.Supervisor.stop`."""
+        for server in self._cluster.servers:
+            if server.seat in nodes and server.running:
+                self._cluster.kill(server)
+        return {}
+
     def last_words(self, node: Seat) -> str:
         """See `ports.Supervisor.last_words`. Empty, because fake servers have no log."""
         return ""

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Sequence
 from functools import cache, partial
 
+from tests.kit.fake_cluster.server import FakeServer
 from tests.kit.fake_cluster.settings import lines_of
 from tests.kit.fake_runs.effects import Effects
 from tests.kit.fake_runs.hosts import Hosts
@@ -119,6 +120,15 @@ def _remove(hosts: Hosts, blueprint: Blueprint, function: str, *names: str) -> N
         hosts.other_files.pop((host, path), None)
 
 
+def is_alone(process) -> bool:
+    """Whether this is a stopped node of a cluster, with neither peers nor slots in its files."""
+    return isinstance(process, FakeServer) and not (process.running or process.peers or process.owned)
+
+
+def _data(server) -> DataState:
+    return DataState(1 if server.snapshot else None, bool(server.aof), alone=is_alone(server))
+
+
 def _state(hosts: Hosts, blueprint: Blueprint) -> HostState:
     installed = [one for one in blueprint.instances if one.spoken_to in hosts.files]
     running = [one for one in blueprint.instances if hosts.processes[one.spoken_to].running]
@@ -131,7 +141,7 @@ def _state(hosts: Hosts, blueprint: Blueprint) -> HostState:
         init="systemd",
         engine=product and f"{product.title()} server v={version} sha=00000000:0 malloc=libc bits=64 build=0",
         paths=tuple(_paths(hosts, blueprint).items()),
-        data=tuple((name, DataState(1 if one.snapshot else None, bool(one.aof))) for name, one in servers.items()),
+        data=tuple((name, _data(one)) for name, one in servers.items()),
         appendonly=tuple((name, lines_of(text).get("appendonly", "")) for name, text in configs.items()),
         config_lines=tuple(configs.items()),
         restoring=tuple(name for name, text in configs.items() if "\nrequirepass restoring-" in text),

@@ -126,6 +126,7 @@ class ClusterTrial(Trial):
             or self._fewest_replicas() != environment.spec.replicas
         ):
             yield f"{len(members)} members, and a shard with {self._fewest_replicas()} replicas"
+        yield from (f"{one.seat} has left, and runs" for one in self.cluster.servers if _lingers(one, leaving))
         yield from (f"a note on {host}" for host in self.hosts.notes)
         for server in members:
             yield from (f"{difference} on {server.seat}" for difference in self.differences(server, session))
@@ -148,6 +149,10 @@ class ClusterTrial(Trial):
             (sum(s.copying.up and s.myself.primary_id == p.id for s in self.cluster.servers) for p in primaries),
             default=0,
         )
+
+
+def _lingers(server: FakeServer, leaving: set[str]) -> bool:
+    return server.seat.host in leaving and server.running
 
 
 def _matters(setting: str, server: FakeServer) -> bool:

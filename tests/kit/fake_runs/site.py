@@ -9,7 +9,7 @@ from functools import cache, partial
 from types import SimpleNamespace
 
 from tests.kit.fake_cluster.data_files import DataFiles
-from tests.kit.fake_runs.access import FakeAccess, HostsInTurn
+from tests.kit.fake_runs.access import FakeAccess, HostsInTurn, is_alone
 from tests.kit.fake_runs.bus_switch import follow_bus, renew_bus
 from tests.kit.fake_runs.effects import CountedTransport, Effects
 from tests.kit.fake_runs.hosts import Hosts
@@ -59,6 +59,10 @@ class FakeSite(HostsInTurn):
     def _processes_on(self, host: str) -> list:
         return [process for process in self.hosts.processes_on(host) if process.seat in self.wanted]
 
+    def _has_left(self, process) -> bool:
+        leaving = {host.name for host in self.environment.spec.hosts if host.leaving}
+        return process.seat.host in leaving and process.seat in self.hosts.started_with and is_alone(process)
+
     def look(self) -> None:
         for host in self.included:
             self.access.look(host)
@@ -92,7 +96,7 @@ class FakeSite(HostsInTurn):
         return [seat.name for seat in self.wanted if seat not in self.hosts.started_with]
 
     def needs_survey(self) -> bool:
-        return self.hosts.is_surveyed and not all(server.running for server in self._servers())
+        return self.hosts.is_surveyed and not all(one.running or self._has_left(one) for one in self._servers())
 
     def _servers(self) -> list:
         return [process for process in self.hosts.processes.values() if isinstance(process, DataFiles)]
@@ -135,7 +139,8 @@ class FakeSite(HostsInTurn):
         self.change("Write files", lambda host: self.pending.hold_back(host, host.wanted().of(Stage.FILES)))
         before_start()
         for host in self.blueprints:
-            if stopped := [server.seat for server in self._processes_on(host) if not server.running]:
+            processes = [one for one in self._processes_on(host) if not self._has_left(one)]
+            if stopped := [server.seat for server in processes if not server.running]:
                 self.effects.batch(host, "start", partial(self.start_all, stopped))
 
     def follow_bus(self, switch: BusSwitch) -> None:
@@ -188,6 +193,15 @@ class FakeSite(HostsInTurn):
 
     def withdraw(self, seats: Collection[Seat]) -> None:
         """Nothing stands between these servers and their clients."""
+
+    def stop(self, seats: Collection[Seat]) -> dict[Seat, str]:
+        failures = {}
+        for seat in sorted(seats):
+            try:
+                self.effects.batch(seat.host, "stop", partial(self.hosts.stop, self.hosts.processes[seat]))
+            except ShardwrightError as error:
+                failures[seat] = error.message
+        return failures
 
     def last_words(self, seat: Seat) -> str:
         return ""

@@ -54,6 +54,12 @@ class ServersSupervisor:
             failed = dict(zip(nodes, pool.map(self._anew, chosen), strict=True))
         return {seat: why for seat, why in failed.items() if why}
 
+    def stop(self, nodes: Collection[Seat]) -> Mapping[Seat, str]:
+        """See `ports.Supervisor.stop`."""
+        for node in nodes:
+            self._servers[node].stop()
+        return {}
+
     def last_words(self, node: Seat) -> str:
         """See `ports.Supervisor.last_words`."""
         log = self._servers[node].directory / "server.log"

@@ -100,6 +100,23 @@ def test_a_stopped_server_is_started_alone(blueprint: Blueprint, running: HostSt
     assert [type(c.action) for c in found.changes] == [StartInstances]
 
 
+@pytest.mark.parametrize(
+    ("leaving", "alone", "enabled", "expected"),
+    [
+        (True, True, "disabled", []),
+        (True, True, "enabled", ["disable h1:6379 at boot"]),
+        (True, False, "disabled", ["start h1:6379"]),
+        (False, True, "disabled", ["start h1:6379"]),
+    ],
+)
+def test_only_a_server_that_has_left_stays_stopped(blueprint, running, leaving, alone, enabled, expected) -> None:
+    (server,) = blueprint.instances
+    blueprint = replace(blueprint, instances=(replace(server, seat=replace(server.seat, leaving=leaving)),))
+    state = with_unit(running, UNIT, active="inactive", enabled=enabled, pid=0)
+    state = replace(state, data=((server.name, replace(state.data_of(server.name), alone=alone)),))
+    assert [change.text for change in changes(blueprint, state).changes] == expected
+
+
 def test_a_running_server_that_a_boot_would_lose_is_enabled(blueprint: Blueprint, running: HostState) -> None:
     found = changes(blueprint, with_unit(running, UNIT, enabled="disabled"))
     assert [c.text for c in found.changes] == ["enable h1:6379 at boot"]

@@ -65,6 +65,18 @@ def test_an_empty_place(tmp_path: Path, path: str) -> None:
     assert not (tmp_path / "base").exists()
 
 
+def test_a_stopped_node_is_alone_only_without_peers_and_slots(tmp_path: Path, path: str) -> None:
+    own, peer = (
+        f"{'a' * 40} :0@0,,tls-port=0 myself,master - 0 0 0 connected",
+        f"{'b' * 40} :0@0 master - 0 0 1 connected",
+    )
+    data = tmp_path / "base/data/1"
+    data.mkdir(parents=True)
+    for lines, alone in (([own], True), ([f"{own} 0-100"], False), ([own, peer], False)):
+        (data / "nodes.conf").write_text("\n".join([*lines, "vars currentEpoch 0 lastVoteEpoch 0\n"]))
+        assert look(blueprint(tmp_path / "base", 23090), path).data_of("here:23090").alone is alone, lines
+
+
 def test_a_place_with_things_in_it(tmp_path: Path, path: str) -> None:
     base = tmp_path / "base"
     data = base / "data" / "1"

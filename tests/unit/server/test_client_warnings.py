@@ -5,7 +5,7 @@ import pytest
 from shardwright.app.announcements import Announcements
 from shardwright.members.run_context import RunContext
 from shardwright.model.endpoint import NodeId
-from shardwright.model.plan import Configure, Failover, Meet, Reset, Restart
+from shardwright.model.plan import Configure, Failover, Meet, Reset, Restart, Shutdown
 from shardwright.model.seat import Seat
 from shardwright.model.slot_steps import MigrateSlots
 from shardwright.model.slots import SlotSet
@@ -85,6 +85,7 @@ def using(library, version=""):
         (Servers(REPLICA, REFUSED, connected_clients=9), [restart(REPLICA)], "read from replicas", "up to 7"),
         (using("Lettuce", "6.6.0.RELEASE/643bd47"), [MOVE], "Lettuce 6", "2 connections, and 6,001 slots move"),
         (using("Lettuce(spring-data-redis_v3.5.0)"), [Meet(REPLICA, PRIMARY), HAND_OVER], "Lettuce 6", "hands over"),
+        (using("Lettuce", "6.6.0"), [Reset(REPLICA, 0), Shutdown(REPLICA)], "Lettuce 6", "and 1 server stops"),
         (using("jedis", "7.0.0"), [HAND_OVER], "Jedis pipelines", "2 connections, and 1 primary hands over"),
         (using(""), [MOVE], "unknown libraries", "have 2 connections, and 6,001 slots move"),
         (using("home-made"), [restart(PRIMARY)], "unknown libraries", "a primary restarts"),

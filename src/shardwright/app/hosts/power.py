@@ -21,7 +21,7 @@ from shardwright.platforms.hosts.changes.removal import stop_change
 from shardwright.platforms.hosts.control.host_access import HostInspection, unreadable
 from shardwright.platforms.hosts.script_errors import subject
 from shardwright.platforms.hosts.state.deployed_guard import has_current_guard
-from shardwright.platforms.hosts.state.running_instances import is_running
+from shardwright.platforms.hosts.state.running_instances import has_left, is_running
 from shardwright.platforms.hosts.state.stale_sentinels import saved_roles, stale_sentinels
 from shardwright.platforms.hosts.state.unnamed_servers import unnamed_warning
 from shardwright.platforms.hosts.state.unseen_parts import unseen_error
@@ -95,7 +95,7 @@ class HostPower:
             _require_deployed(host)
         if error := stale_sentinels(saved_roles(*host.blueprint_and_state) for host in hosts):
             raise error
-        stopped = [one.spoken_to for host in hosts for one in _processes(host) if not _runs(one, host)]
+        stopped = [one.spoken_to for host in hosts for one in _processes(host) if _needs_start(one, host)]
         endings = {seat: end for seat, end in self._endings().items() if seat in stopped}
         persistence = self.site.session.environment.spec.persistence
         if persistence.aof or persistence.save:
@@ -131,7 +131,7 @@ class HostPower:
             for one in _processes(host):
                 is_installed = one in blueprint.sidecars or one.endpoint.port in state.adopted
                 is_wanted = one not in blueprint.servers or one.seat in seats
-                if is_installed and is_wanted and not _runs(one, host):
+                if is_installed and is_wanted and _needs_start(one, host):
                     chosen.append(one)
             empty = [one.seat for one in blueprint.servers if one in chosen and not state.data_of(one.name).held]
             _require_current_guard(host, empty)
@@ -174,9 +174,9 @@ def _enable_changes(host: HostInspection) -> Sequence[Change]:
     return tuple(power.enable_changes(*host.blueprint_and_state))
 
 
-def _runs(instance: Instance, host: HostInspection) -> bool:
+def _needs_start(instance: Instance, host: HostInspection) -> bool:
     blueprint, state = host.blueprint_and_state
-    return is_running(instance, state, blueprint.manager)
+    return not is_running(instance, state, blueprint.manager) and not has_left(instance, state)
 
 
 def _is_ending(instance: Instance, host: HostInspection) -> bool:

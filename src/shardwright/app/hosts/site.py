@@ -74,7 +74,7 @@ from shardwright.platforms.hosts.state.data_directories import instances_with_da
 from shardwright.platforms.hosts.state.host_findings import host_notes, warning_lines
 from shardwright.platforms.hosts.state.left_data import empty_start
 from shardwright.platforms.hosts.state.older_engines import host_engine, older_engines
-from shardwright.platforms.hosts.state.running_instances import is_running
+from shardwright.platforms.hosts.state.running_instances import has_left, is_running
 from shardwright.platforms.hosts.state.stale_sentinels import saved_roles, stale_sentinels
 from shardwright.platforms.hosts.takeover.old_servers import awaiting_takeover
 from shardwright.ports import Fault
@@ -395,7 +395,7 @@ class HostSite(RunHosts):
         running: list[bool] = []
         for _, blueprint, state in hosts:
             installed = [one for one in blueprint.instances if one.spoken_to.name not in new]
-            running += [is_running(one, state, blueprint.manager) for one in installed]
+            running += [is_running(one, state, blueprint.manager) for one in installed if not has_left(one, state)]
         if not running or not all(running):
             return None
         if not any(host.wanted().changes for host in self.included):
@@ -430,7 +430,11 @@ class HostSite(RunHosts):
     def needs_survey(self) -> bool:
         """See `Site.needs_survey`."""
         seen = [host.seen for host in self.inspections if host.seen is not None]
-        running = [is_running(one, state, blueprint.manager) for blueprint, state in seen for one in blueprint.servers]
+        running: list[bool] = []
+        for blueprint, state in seen:
+            running += [
+                is_running(one, state, blueprint.manager) for one in blueprint.servers if not has_left(one, state)
+            ]
         all_run = all(running) and len(seen) == len(self.inspections)
         return any(state.aside for _, state in seen) or (not all_run and any(starmap(instances_with_data, seen)))
 

@@ -143,10 +143,13 @@ class _Asked:
 
     def started(self) -> Mapping[Seat, StartState]:
         """See `ports.Supervisor.started`."""
-        return {
-            seat: _with_reason(start) if seat in self.chosen else StartState(start.pid, memory=start.memory)
-            for seat, start in self.supervisor.started().items()
-        }
+        starts = {}
+        for seat, start in self.supervisor.started().items():
+            if seat in self.chosen:
+                starts[seat] = _with_reason(start)
+            elif not seat.leaving:  # it is for a deploy to stop those
+                starts[seat] = StartState(start.pid, memory=start.memory)
+        return starts
 
     def restart(self, nodes: Collection[Seat]) -> Mapping[Seat, str]:
         """See `ports.Supervisor.restart`."""
@@ -159,6 +162,10 @@ class _Asked:
     def withdraw(self, nodes: Collection[Seat]) -> None:
         """See `ports.Supervisor.withdraw`."""
         self.supervisor.withdraw(nodes)
+
+    def stop(self, nodes: Collection[Seat]) -> Mapping[Seat, str]:
+        """See `ports.Supervisor.stop`."""
+        return self.supervisor.stop(nodes)
 
     def last_words(self, node: Seat) -> str:
         """See `ports.Supervisor.last_words`."""

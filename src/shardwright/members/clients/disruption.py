@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable
 
 from shardwright.model.frozen import frozen
-from shardwright.model.plan import Failover, ForceFullResync, Meet, Reset, Restart, Step
+from shardwright.model.plan import Failover, ForceFullResync, Meet, Reset, Restart, Shutdown, Step
 from shardwright.model.seat import Seat
 from shardwright.model.sentinel_steps import Detach
 from shardwright.model.slot_steps import MigrateSlots
@@ -23,6 +23,7 @@ class Disruption:
         sources: the primaries that give slots away.
         slots: the slots that move.
         has_new_servers: whether servers join a cluster.
+        stopped: the emptied servers that stop for good.
     """
 
     restarted: frozenset[Seat] = frozenset()
@@ -31,6 +32,7 @@ class Disruption:
     sources: frozenset[Seat] = frozenset()
     slots: SlotSet = SlotSet()
     has_new_servers: bool = False
+    stopped: frozenset[Seat] = frozenset()
 
     def __bool__(self) -> bool:
         return bool(self.restarted or self.demoted or self.emptied or self.sources)
@@ -39,7 +41,7 @@ class Disruption:
 def disruption_of(steps: Iterable[Step], servers: Collection[Seat]) -> Disruption:
     """The effects of these steps on `servers`. The restart of a Sentinel, for example, has none."""
     restarted, demoted, emptied, sources = set[Seat](), set[Seat](), set[Seat](), set[Seat]()
-    slots, has_new_servers = SlotSet(), False
+    slots, has_new_servers, stopped = SlotSet(), False, set[Seat]()
     for step in steps:
         match step:
             case Restart() if step.node in servers:
@@ -53,6 +55,14 @@ def disruption_of(steps: Iterable[Step], servers: Collection[Seat]) -> Disruptio
                 emptied.add(step.node)
             case Meet():
                 has_new_servers = True
+            case Shutdown():
+                stopped.add(step.node)
     return Disruption(
-        frozenset(restarted), frozenset(demoted), frozenset(emptied), frozenset(sources), slots, has_new_servers
+        frozenset(restarted),
+        frozenset(demoted),
+        frozenset(emptied),
+        frozenset(sources),
+        slots,
+        has_new_servers,
+        frozenset(stopped & emptied),
     )

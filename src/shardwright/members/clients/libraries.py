@@ -16,8 +16,8 @@ _MAJOR = re.compile(r"\d{1,9}", re.ASCII)
 class Event(Enum):
     """What happens to a cluster, as a library sees it."""
 
-    NEW_SERVER = auto()
-    """Slots go to a server that a client may not know."""
+    OTHER_SERVERS = auto()
+    """Slots go to a server that a client may not know, or one that it knows stops."""
     NEW_OWNER = auto()
     """Slots get another primary."""
 
@@ -57,8 +57,8 @@ WEAKNESSES = (
         "Lettuce 6",
         "Lettuce 6",
         "lettuce",
-        Event.NEW_SERVER,
-        "By default it never reads the topology again, so calls for a server that is new to it keep failing",
+        Event.OTHER_SERVERS,
+        "By default it never reads the topology again, so calls for a server that is new to it, or gone, keep failing",
         "set ClusterTopologyRefreshOptions with enableAllAdaptiveRefreshTriggers() and enablePeriodicRefresh() (Spring "
         "Boot: spring.data.redis.lettuce.cluster.refresh.adaptive=true and .period=30s), or upgrade to Lettuce 7",
         fixed_in=7,

@@ -122,7 +122,7 @@ def _unknown_libraries(disruption: Disruption, usages: Mapping[Seat, Usage], *, 
         return
     has_primary_restart = any(usage.is_primary for seat, usage in usages.items() if seat in disruption.restarted)
     if sharded and (events := _events(disruption)):
-        change = events[Event.NEW_OWNER]
+        change = events.get(Event.NEW_OWNER) or events[Event.OTHER_SERVERS]
         hint = (
             "check that they follow MOVED, and read the topology again after it, also for pipelines. Lettuce 6 needs "
             "enableAllAdaptiveRefreshTriggers(), and Jedis a topologyRefreshPeriod"
@@ -146,12 +146,13 @@ def _events(disruption: Disruption) -> dict[Event, str]:
         causes.append(count(len(disruption.slots), "slot moves", "slots move"))
     if disruption.demoted:
         causes.append(count(len(disruption.demoted), "primary hands over", "primaries hand over"))
-    if not causes:
-        return {}
-    events = {Event.NEW_OWNER: " and ".join(causes)}
+    events = {Event.NEW_OWNER: " and ".join(causes)} if causes else {}
+    # A client may still take a server that stops for the primary that it once was.
+    if disruption.stopped:
+        causes.append(count(len(disruption.stopped), "server stops", "servers stop"))
     # The target of a move may have joined in an earlier run, after the client has started.
-    if disruption.slots or disruption.has_new_servers:
-        events[Event.NEW_SERVER] = events[Event.NEW_OWNER]
+    if causes and (disruption.slots or disruption.has_new_servers or disruption.stopped):
+        events[Event.OTHER_SERVERS] = " and ".join(causes)
     return events
 
 

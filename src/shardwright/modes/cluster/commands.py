@@ -29,6 +29,8 @@ from shardwright.server.temporary_settings import configure_commands
 
 REFRESH_TIME_SERIES: Command = ("TIMESERIES.REFRESHCLUSTER",)
 """That of `RefreshTimeSeries`."""
+SHUT_DOWN: Command = ("SHUTDOWN", "NOSAVE")
+"""That of `Shutdown`."""
 SAVE_NODES: Command = ("CLUSTER", "SAVECONFIG")
 
 

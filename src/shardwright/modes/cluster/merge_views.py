@@ -55,6 +55,7 @@ def with_views(state: ClusterState, changed: Mapping[Seat, NodeView], spares: Co
     seen = replace(
         seen, storage_losses=state.storage_losses, own_settings=state.own_settings, restarted=state.restarted
     )
+    seen = replace(seen, supervised=state.supervised)
     return replace(seen, outdated=state.outdated, announce=state.announce, refused=state.refused, memory=state.memory)
 
 

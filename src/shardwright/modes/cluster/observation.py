@@ -104,6 +104,7 @@ class NodeView:
         modules: the modules that it has loaded from files; None if it does not tell.
         migrating: it is the source or the target of an atomic import. `keys` includes those that have arrived.
         trimming: it is deleting the keys that an atomic import has left behind. `keys` includes the rest of them.
+        has_refused_clients: since its start or reset, it has answered a client with CLUSTERDOWN.
     """
 
     seat: Seat
@@ -137,6 +138,7 @@ class NodeView:
     modules: tuple[ModuleState, ...] | None = ()
     migrating: bool = False
     trimming: bool = False
+    has_refused_clients: bool = False
 
     @property
     def at(self) -> str:

@@ -103,6 +103,7 @@ def parse_view(seat: Seat, address: str, port: int, replies: Sequence[Reply]) ->
         pid=number(info, "process_id"),
         failing=disk_failures(info, settings),
         write_errors="errorstat_MISCONF" in info,
+        has_refused_clients="errorstat_CLUSTERDOWN" in info,
         history=printable(info.get("master_replid", ""), 40),
         former_history=printable(info.get("master_replid2", ""), 40),
         former_until=number(info, "second_repl_offset") or -1,

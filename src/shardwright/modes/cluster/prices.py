@@ -33,6 +33,7 @@ from shardwright.modes.cluster.rates import (
     Rate,
 )
 from shardwright.modes.cluster.resync_of import resync_of
+from shardwright.modes.cluster.spares import QUIET_SECONDS
 from shardwright.modes.cluster.state import ClusterState
 
 TRIMMED_ENTRIES = "in streams that move, consumer groups lose the pending entries of trimmed or deleted messages"
@@ -101,6 +102,7 @@ def _phase(
     seconds += max([FOLLOWS + (data or 0) / COPIED_BYTES for data in datasets[: len(taken)] if data != 0], default=0.0)
     seconds += FAILOVER * bool(kinds[Failover]) + max([r.seconds if r else START for r in back], default=0.0)
     seconds += BAN * any(isinstance(step, Forget) and step.may_return for step in phase.steps)
+    seconds += QUIET_SECONDS * any(isinstance(step, Reset) and step.after_clients for step in phase.steps)
     return PhasePrice(
         slots=sum(len(m.slots) for m in moves),
         keys=known_sum(m.keys for m in moves),

@@ -16,6 +16,11 @@ from shardwright.modes.cluster.observation import NodeView
 from shardwright.modes.cluster.state import ClusterState, StrangerState
 from shardwright.modes.cluster.topology import Topology
 
+QUIET_SECONDS = 5.0
+"""A spare that leaves is reset once it has redirected no client for so long."""
+REDIRECT_LIMIT = 40.0
+"""Seconds after which it is reset anyway. Lettuce reads the map at most every 30 s, and some clients never do."""
+
 
 def redirecting_spares(topology: Topology, state: ClusterState) -> list[Seat]:
     """The spares that are members without a shard now, and stay so."""

@@ -155,6 +155,7 @@ class ClusterState:
         own_settings: the settings that each server should have beside those of all.
         restarted: servers that this run has restarted.
         same_program: servers that are known to keep their program at a restart.
+        supervised: servers that our own services run.
     """
 
     nodes: Mapping[Seat, NodeState]
@@ -177,6 +178,7 @@ class ClusterState:
     own_settings: Mapping[Seat, Mapping[str, str]] = field(default_factory=dict)
     restarted: frozenset[Seat] = frozenset()
     same_program: frozenset[Seat] = frozenset()
+    supervised: frozenset[Seat] = frozenset()
 
     @property
     def upgraded(self) -> set[Seat]:

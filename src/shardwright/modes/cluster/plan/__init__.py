@@ -11,7 +11,8 @@ The order of the phases keeps the data safe:
 3. Prepare each node alone, introduce the members of each shard, make replicas, and join the shards. Release held
    servers.
 4. Copy functions, then move slots. The new owners have their replicas by then.
-5. Make drained nodes replicas, reset spares, and forget nodes that are gone. Spares that stay join again.
+5. Make drained nodes replicas, reset spares, and forget nodes that are gone. Spares that leave stop, and the others
+   join again.
 6. Change settings on one server, then on the others. Then restart the servers that need it. Settings that need
    the memory of new pods come last.
 7. Move primaries to other nodes, if needed.

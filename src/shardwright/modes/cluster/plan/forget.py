@@ -3,11 +3,17 @@
 This is safe because such a node owns no slots: every node sees it as failed, another node answers at its address, or it
 was just reset. All nodes forget it within the servers' ban of 60 s, so that none adds it again. This phase comes after
 replicas got their primaries, because a replica can't forget its primary.
+
+Servers that leave are stopped in the same phase. After their reset they answer as an empty cluster, and clients that
+believe them fail for good. From a server that is down, clients turn to the others.
 """
 
 from __future__ import annotations
 
-from shardwright.model.plan import Forget, Phase, Until, steps_of
+from collections.abc import Container
+
+from shardwright.model.plan import Forget, Phase, Shutdown, Until, steps_of
+from shardwright.model.seat import Seat
 from shardwright.modes.cluster.plan.refusals import is_gone
 from shardwright.modes.cluster.spares import silent_spare
 from shardwright.modes.cluster.state import ClusterState, StrangerState
@@ -16,7 +22,10 @@ from shardwright.modes.cluster.topology import Topology
 
 
 def forget_phase(topology: Topology, state: ClusterState, resets: Phase | None) -> Phase | None:
-    """Make all nodes forget dead nodes that they list, and the spares of the earlier phase `resets`."""
+    """Make all nodes forget dead nodes that they list, and the spares of the earlier phase `resets`.
+
+    Stop the servers that leave.
+    """
     if topology.down:  # a forgotten member could not come back by itself
         return None
     emptied = {step.node for step in steps_of([resets])}
@@ -29,7 +38,25 @@ def forget_phase(topology: Topology, state: ClusterState, resets: Phase | None) 
             gone |= {(seat, stranger.id) for seat in stranger.known_by}
     silent = {stranger.id for stranger in state.strangers if may_return(state, stranger)}
     steps = tuple(Forget(seat, node_id, node_id in silent) for seat, node_id in sorted(gone) if seat in staying)
+    stops = tuple(map(Shutdown, _servers_to_stop(topology, state, emptied, forgets=bool(steps))))
+    if stops:
+        return Phase("stop and forget" if steps else "stop", (*stops, *steps), Until.FORGOTTEN, 30.0)
     return Phase("forget", steps, Until.FORGOTTEN, 30.0) if steps else None
+
+
+def _servers_to_stop(topology: Topology, state: ClusterState, emptied: Container[Seat], *, forgets: bool) -> list[Seat]:
+    """The spares that leave, and are empty and alone once the `emptied` ones are reset."""
+    seats = []
+    for seat in topology.spares:
+        if seat.stays_as_spare or seat.redirects:
+            continue
+        view = state.resting.get(seat)
+        is_empty = view is not None and not view.keys and not view.myself.slots
+        # Somebody else's service may start its server again. So that one is stopped only once, when it leaves.
+        stays_stopped = seat.leaving and seat in state.supervised
+        if seat in emptied or (is_empty and (forgets or stays_stopped)):
+            seats.append(seat)
+    return seats
 
 
 def may_return(state: ClusterState, stranger: StrangerState) -> bool:

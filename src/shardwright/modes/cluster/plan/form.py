@@ -26,6 +26,7 @@ from shardwright.model.plan import (
     Plan,
     Replicate,
     SetEpoch,
+    Shutdown,
     Step,
     Until,
     steps_of,
@@ -66,7 +67,8 @@ def prepare_phase(topology: Topology, state: ClusterState, assignment: Assignmen
 
 def only_forms(plan: Plan) -> bool:
     """Whether the plan joins servers without keys while their elections are off, and does nothing slower than that."""
-    if not all(isinstance(step, SetEpoch | AddSlots | Configure | Meet | Replicate | Forget) for step in plan.steps):
+    kinds = SetEpoch | AddSlots | Configure | Meet | Replicate | Forget | Shutdown
+    if not all(isinstance(step, kinds) for step in plan.steps):
         return False
     prepared = steps_of(phase for phase in plan.phases if phase.until is Until.PREPARED)
     return any(isinstance(step, Configure) and step.pair == NO_ELECTIONS.pair for step in prepared)

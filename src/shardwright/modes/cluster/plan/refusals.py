@@ -94,8 +94,10 @@ def refuse_replicas_without_keys(state: ClusterState, made: Plan) -> None:
 
 
 def is_gone(state: ClusterState, stranger: StrangerState) -> bool:
-    """Whether a node owns no slots and can't return: it is dead, or another node answers at its address."""
-    return not stranger.slots and (stranger.dead or is_displaced(state, stranger))
+    """Whether a node owns no slots and can't return: it is dead, has left, or another node answers at its address."""
+    # Once most nodes have forgotten it, the rest are too few to mark it as failed.
+    has_left = stranger.health is Health.SUSPECT and _has_stopped(state, stranger)
+    return not stranger.slots and (stranger.dead or has_left or is_displaced(state, stranger))
 
 
 def still_settling(state: ClusterState) -> str:
@@ -109,7 +111,8 @@ def still_settling(state: ClusterState) -> str:
         if is_gone(state, stranger) or heir_of(state, stranger):
             continue
         name = f"{stranger.id[:8]} ({stranger.address or 'no address'}:{stranger.port})"
-        if not stranger.dead and (stranger.health is Health.SUSPECT or is_displaced(state, stranger)):
+        is_down = stranger.health is Health.SUSPECT or is_displaced(state, stranger) or _has_stopped(state, stranger)
+        if is_down and not stranger.dead:
             return f"{name} is down, and not all nodes have noticed yet"
         replicas = survivors(state, stranger) if stranger.slots else ()
         if loading := [node.seat for node in replicas if node.view.loading]:
@@ -129,6 +132,15 @@ def still_settling(state: ClusterState) -> str:
                 "claim slots, and the nodes will resolve this themselves"
             )
     return ""
+
+
+def _has_stopped(state: ClusterState, stranger: StrangerState) -> bool:
+    """Whether this node was leaving, and no longer listens. A run may have ended between its stop and the forgetting."""
+    for seat, silence in state.absent.items():
+        is_its_address = (silence.address, silence.port) == (stranger.address, stranger.port)
+        if is_its_address and not seat.stays_as_spare and silence.reason == "refused":
+            return not stranger.slots
+    return False
 
 
 def _silent(topology: Topology, state: ClusterState) -> None:
@@ -154,6 +166,8 @@ def _silent(topology: Topology, state: ClusterState) -> None:
             f"clients can miss keys of {count(len(state.open_slots), 'half-moved slot')} until a deploy succeeds"
         )
     advice = refusal_hint([silences.get(seat) for seat in missing], len(topology.nodes))
+    if any(seat.leaving for seat in missing):
+        lines.append("a deploy starts no server that it has emptied: delete such a host from cluster.yml")
     raise ServersSilent(
         f"{len(missing)} of {len(topology.nodes)} nodes did not answer:\n" + "\n".join(lines),
         len(missing),

@@ -4,8 +4,9 @@ This comes late, when spares own no slots and every shard has its copies without
 needs no step: it redirects clients as it is (see `modes.cluster.spares`). A replica is reset, because nothing else ends
 its replication on every engine, and then joins again without a shard.
 
-A spare that leaves is reset before the others forget it, because a forgotten node that still knows the others would
-rejoin. The reset is *hard*: it gives the spare a new ID that no node knows, and `forget` removes the old one.
+A spare that leaves redirects its clients for a while. It is reset before the others forget it, because a forgotten node
+that still knows the others would rejoin. The reset is *hard*: it gives the spare a new ID that no node knows. `forget`
+then stops the server, and removes the old ID.
 """
 
 from __future__ import annotations
@@ -32,7 +33,7 @@ def remove_spares_phase(
     if not members or topology.down:
         return None, ()
     keys = {node.seat: 0 if node.seat in receiving else _keys(node) for node in members}
-    steps = tuple(Reset(node.seat, keys[node.seat]) for node in members)
+    steps = tuple(Reset(node.seat, keys[node.seat], after_clients=not node.seat.stays_as_spare) for node in members)
     hazards = tuple(
         Hazard(
             HazardKind.RESETS_NONEMPTY_NODE,
@@ -104,9 +105,11 @@ def _joins_again(spare: NodeView, state: ClusterState) -> bool:
         return False  # that data is not the cluster's
     # A reset leaves these traces of replication, so the next run continues after one that has ended there.
     was_in_shard = spare.myself.role is Role.REPLICA or spare.offset > 0 or spare.former_until > 0
+    # One that has lost its data directory has no such traces. But its clients still come.
+    is_known = was_in_shard or spare.has_refused_clients
     # Outside the cluster, it may have missed upgrades.
     engines = {(view.product, view.version) for view in state.views.values()}
-    return was_in_shard and (spare.product, spare.version) in engines
+    return is_known and (spare.product, spare.version) in engines
 
 
 def _keys(node: NodeState) -> int:

@@ -132,6 +132,19 @@ def _spares(topology: Topology, state: ClusterState) -> Iterator[Finding]:
             hint = "run a deploy: it moves the slots away and takes the node out of its shard"
             severity = Severity.ERROR if seen.slots else Severity.WARNING
             yield Finding("spare-in-cluster", severity, node.name, message, hint)
+        view = state.resting.get(node)
+        if view is None or node.redirects:
+            continue
+        if node.leaving:
+            message = f"{node.name} is leaving, but still answers as an empty cluster, so clients that know it may fail"
+            hint = (
+                f"shardwright deploy {ENVIRONMENT}  stops it; if a service of your own runs it, stop and disable that"
+            )
+            yield Finding("spare-refuses-clients", Severity.WARNING, node.name, message, hint)
+        elif node.stays_as_spare and view.has_refused_clients:
+            message = f"the spare {node.name} is outside the cluster, and has answered clients with CLUSTERDOWN"
+            hint = f"shardwright deploy {ENVIRONMENT}  lets it redirect them, if it is empty and runs the cluster's version"
+            yield Finding("spare-refuses-clients", Severity.WARNING, node.name, message, hint)
 
 
 def _acquaintance(topology: Topology, state: ClusterState) -> Iterator[Finding]:

@@ -59,7 +59,7 @@ from shardwright.platforms.hosts.state.model import HostState, PathState
 from shardwright.platforms.hosts.state.named_paths import rotation_files, unprepared_paths
 from shardwright.platforms.hosts.state.neighbours import neighbour_units
 from shardwright.platforms.hosts.state.offers import install_text
-from shardwright.platforms.hosts.state.running_instances import is_running, server_process, sha256_of
+from shardwright.platforms.hosts.state.running_instances import has_left, is_running, server_process, sha256_of
 from shardwright.platforms.hosts.state.system_programs import system_packages
 from shardwright.platforms.hosts.storage.mounted_exports import other_export
 from shardwright.platforms.hosts.takeover.old_servers import awaiting_takeover, interrupted, old_units
@@ -282,7 +282,7 @@ def _modules(blueprint: Blueprint, state: HostState, files: tuple[File, ...]) ->
         return
     configs = {instance.config for instance in blueprint.servers}
     rewritten = any(_path_of(change) in configs for change in file_changes(files, state))
-    stopped = any(not is_running(instance, state, blueprint.manager) for instance in blueprint.servers)
+    stopped = any(not (is_running(i, state, blueprint.manager) or has_left(i, state)) for i in blueprint.servers)
     if rewritten or stopped or state.replaced_modules or awaits_program(blueprint, state):
         yield module_trial(blueprint)
 
@@ -343,7 +343,7 @@ def _services(blueprint: Blueprint, state: HostState, files: tuple[File, ...]) -
     manager = blueprint.manager
     waiting = awaiting_takeover(blueprint, state)
     running = tuple(i for i in blueprint.instances if is_running(i, state, manager))
-    stopped = tuple(i for i in blueprint.instances if i not in running and i not in waiting)
+    stopped = tuple(i for i in blueprint.instances if i not in running and i not in waiting and not has_left(i, state))
     if manager is ServiceManager.SYSTEMD:
         units = any(c.text for c in file_changes(files, state) if "/systemd/" in _path_of(c))
         if units or any(state.unit(i.service).needs_reload for i in (*blueprint.instances, *blueprint.sidecars)):
@@ -351,6 +351,13 @@ def _services(blueprint: Blueprint, state: HostState, files: tuple[File, ...]) -
         asleep = tuple(i for i in running if state.unit(i.service).enabled != "enabled")
         if asleep:
             yield Change(Stage.SERVICES, f"enable {_listed(asleep)} at boot", EnableInstances(asleep))
+        # A run without a login here could only tell these servers to end.
+        dormant = tuple(
+            i for i in blueprint.servers if has_left(i, state) and state.unit(i.service).enabled == "enabled"
+        )
+        if dormant:
+            action = Remove(("stop_systemd", *(i.service for i in dormant)))
+            yield Change(Stage.SERVICES, f"disable {_listed(dormant)} at boot", action)
     if unmarked := tuple(i for i in blueprint.servers if i in running and i.name in state.unmarked):
         yield Change(Stage.SERVICES, f"mark {_listed(unmarked)} as running", MarkInstances(unmarked))
     if moved := tuple(i for i in stopped if i.endpoint.port in dict(state.moved)):
@@ -361,8 +368,8 @@ def _services(blueprint: Blueprint, state: HostState, files: tuple[File, ...]) -
     if ready := tuple(i for i in stopped if i not in lost):
         yield Change(Stage.SERVICES, f"start {_listed(ready)}", StartInstances(ready))
     for instance in lost:
-        action = RestoreIdentity(instance, state.nodes_of(instance.endpoint.port).saved_id)
-        yield Change(Stage.IDENTITIES, f"restore nodes.conf of {instance.name}", action)
+        restore = RestoreIdentity(instance, state.nodes_of(instance.endpoint.port).saved_id)
+        yield Change(Stage.IDENTITIES, f"restore nodes.conf of {instance.name}", restore)
     if lost:
         yield Change(Stage.IDENTITIES, f"start {_listed(lost)}", StartInstances(lost))
 

@@ -1,11 +1,11 @@
-"""`HostsSupervisor`: restarts servers through the service managers of their hosts, with one script for each host.
+"""`HostsSupervisor`: restarts and stops servers through the service managers of their hosts, with one script for each host.
 
 It needs the state of each host. It takes that from the run, or reads it itself if the run has not inspected the hosts.
 """
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection, Mapping
+from collections.abc import Callable, Collection, Mapping, Sequence
 from functools import cache
 from typing import NamedTuple
 
@@ -18,10 +18,12 @@ from shardwright.platforms.hosts.blueprint.host_blueprints import HostBlueprints
 from shardwright.platforms.hosts.blueprint.model import Blueprint, Instance
 from shardwright.platforms.hosts.changes import restarts
 from shardwright.platforms.hosts.changes.batch_limits import INSPECTION_SECONDS
+from shardwright.platforms.hosts.changes.removal import stop_change
 from shardwright.platforms.hosts.script_errors import subject
 from shardwright.platforms.hosts.state import host_questions
 from shardwright.platforms.hosts.state.model import HostState
 from shardwright.platforms.hosts.state.parse import parse
+from shardwright.platforms.hosts.state.running_instances import is_running
 from shardwright.platforms.hosts.state.unseen_parts import unseen_error
 from shardwright.platforms.hosts.takeover.old_servers import old_servers
 from shardwright.platforms.hosts.takeover.script import SECONDS as TAKEOVER_SECONDS
@@ -93,6 +95,25 @@ class HostsSupervisor:
 
     def withdraw(self, nodes: Collection[Seat]) -> None:
         """Does nothing: clients choose among hosts by themselves."""
+
+    def stop(self, nodes: Collection[Seat]) -> Mapping[Seat, str]:
+        """See `ports.Supervisor.stop`."""
+        jobs = []
+        for look in self._looks():
+            instances = restarts.instances_at(look.blueprint, nodes)
+            if ours := [one for one in instances if is_running(one, look.state, look.blueprint.manager)]:
+                jobs.append((look, ours))
+        failures = run_parallel(lambda job: self._stop(*job), jobs)
+        return {one.seat: why for (_, ours), why in zip(jobs, failures, strict=True) if why for one in ours}
+
+    def _stop(self, look: ObservedHost, instances: Sequence[Instance]) -> str:
+        """Why the stop failed; empty if it succeeded."""
+        changes = (stop_change(look.blueprint, instances),)
+        script = restarts.restart_script(look.blueprint, look.state, changes)
+        try:
+            return restarts.restart_failure(self._shell.change(look.host, script, seconds=restarts.SECONDS), changes)
+        except ObservationError as error:
+            return error.message
 
     def last_words(self, node: Seat) -> str:
         """See `ports.Supervisor.last_words`."""

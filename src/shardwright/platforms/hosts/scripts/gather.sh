@@ -196,6 +196,11 @@ one_instance() { # name|config|data|started|pidfile
     for snapshot in "$data/dump.rdb" "$data"/appendonlydir/*.base.rdb; do
       [ -s "$snapshot" ] && say written "$name" "$(with_file "$snapshot" head -c 99 | tr -c ' -~' ' ')" && break
     done
+    # A node that is alone lists only itself, and its line ends before any slot.
+    if [ -s "$data/nodes.conf" ] && with_file "$data/nodes.conf" head -c 4096 |
+      awk '$1 != "vars" { nodes++; own = $3 == "myself,master" && NF == 8 } END { exit !(nodes == 1 && own) }'; then
+      say alone "$name"
+    fi
   fi
   [ -z "$mark" ] || saved_data "$data" "$mark" "$runs"
   for manifest in "$data"/appendonlydir/*.manifest; do

@@ -153,6 +153,7 @@ class DataState:
     `real` is the path of the directory without symbolic links; it is empty if there is no directory.
     `mark` is the text with which the guard marked the directory for one server.
     `written` is the start of the snapshot as text, if the server does not run.
+    `alone` says that the server does not run, and that its `nodes.conf` lists no slots and no other nodes.
     """
 
     rdb: int | None = None
@@ -162,6 +163,7 @@ class DataState:
     aof_file: int | None = None
     mark: str = ""
     written: str = ""
+    alone: bool = False
 
     @property
     def writer(self) -> tuple[str, str]:

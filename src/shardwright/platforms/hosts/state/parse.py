@@ -269,11 +269,14 @@ class _Reader:
     def _data(self) -> tuple[tuple[str, DataState], ...]:
         sizes = {(r[0], r[1].rsplit("/", 1)[-1]): _size(r[2]) for r in self.all("size")}
         listed = {r[0] for r in self.all("manifest")}
+        alone = {r[0] for r in self.all("alone")}
         marks, fronts = ({r[0]: r[1] for r in self.all(key)} for key in ("mark", "written"))
 
         def one(name: str, real: str) -> DataState:
             rdb, nodes, aof = (sizes.get((name, file)) for file in ("dump.rdb", "nodes.conf", "appendonly.aof"))
-            return DataState(rdb, name in listed, nodes, real, aof, marks.get(name, ""), fronts.get(name, ""))
+            return DataState(
+                rdb, name in listed, nodes, real, aof, marks.get(name, ""), fronts.get(name, ""), name in alone
+            )
 
         return tuple((r[0], one(r[0], r[1])) for r in self.all("data"))
 

@@ -24,6 +24,14 @@ def is_running(instance: Instance, state: HostState, manager: ServiceManager) ->
     return server_process(instance, state, manager) is not None
 
 
+def has_left(instance: Instance, state: HostState) -> bool:
+    """Whether this is a server of a leaving host that was reset and stopped. A start would only mislead its old clients.
+
+    One that still has slots or peers in its files is started like any other, because it may have data to hand over.
+    """
+    return instance.seat.leaving and state.data_of(instance.name).alone
+
+
 def server_process(instance: Instance, state: HostState, manager: ServiceManager) -> int | None:
     """ID of the instance's process, from systemd or by its data directory; None if it doesn't run."""
     if manager is ServiceManager.SYSTEMD and (pid := state.unit(instance.service).pid):

@@ -143,9 +143,12 @@ from shardwright.server.restore_access import is_restoring
 from shardwright.server.start_lines import start_lines
 from shardwright.spec.model import Access, ClusterSpec
 from shardwright.spec.text.yaml_lines import read_yaml
+from shardwright.waiting import Wait
 
 RETRY_LIMIT = 60.0
 """Seconds for the new pod of a skipped member to run. After that, it is skipped again."""
+DELETION_LIMIT = 30.0
+"""Seconds for the controllers to mark the pods of a scaled or deleted StatefulSet as deleted."""
 _OF_PODS = ("StatefulSet", "Service")
 """The objects that `delete_emptied_pods` deletes if `cluster.yml` no longer has them."""
 
@@ -310,6 +313,7 @@ class KubernetesPlatform:
             self._withdraw,
             self._coming,
             self._before_restart,
+            self._end_surplus,
         )
 
     @property
@@ -382,15 +386,35 @@ class KubernetesPlatform:
         # A surplus pod is still a member, so it may have data. While members are down, no run empties one.
         if self.skipped() or any(finding.code == "spare-in-cluster" for finding in report.findings):
             return
+        self._scale_down(wanted)
+        self._written += delete_unused_scripts(self.api, self.spec)
+        self._delete_surplus("Service", wanted)
+
+    def _end_surplus(self, emptied: Collection[str]) -> None:
+        """End the surplus pods before the proof, if these are all of them. Otherwise one may still have data."""
+        if not self._brought:  # this run writes no objects
+            return
+        members = self._pod_counts
+        every = {f"{set_name(self.spec.name, shard)}-{n}" for shard in members for n in range(members[shard])}
+        if not every.issubset((*self._pod_names, *emptied)):
+            return
+        self._scale_down(self._manifests(wanted_members(self.spec), self._appendonly, self._pending))
+        # Until a pod is marked as deleted, its kubelet would start its server again.
+        for _ in Wait(self.clock, DELETION_LIMIT, pause=0.1):
+            if all(pod.leaving for name, pod in read_pods(self.api, self.spec.name).items() if name in emptied):
+                return
+
+    def _scale_down(self, wanted: Sequence[Manifest]) -> None:
         self._write(m for m in wanted if m.kind == "StatefulSet" and m not in self._brought)
         self._written += label_unused(self.api, read_claims(self.api, self.spec), self._pod_names, add=True)
-        self._written += delete_unused_scripts(self.api, self.spec)
-        names = {(m.kind, m.name) for m in wanted}
-        for kind in _OF_PODS:
-            for found in read_objects(self.api, kind, self.spec.name):
-                name = found["metadata"]["name"]
-                if (kind, name) not in names and self.api.delete(kind, name):
-                    self._written.append(f"delete {kind} {name}")
+        self._delete_surplus("StatefulSet", wanted)
+
+    def _delete_surplus(self, kind: str, wanted: Sequence[Manifest]) -> None:
+        names = {m.name for m in wanted if m.kind == kind}
+        for found in read_objects(self.api, kind, self.spec.name):
+            name = found["metadata"]["name"]
+            if name not in names and self.api.delete(kind, name):
+                self._written.append(f"delete {kind} {name}")
 
     def remove(self, *, with_data: bool) -> None:
         """Delete all objects of the cluster. Deletes its volumes only if `with_data` is set.

@@ -37,7 +37,7 @@ class RestartNeeds(shared.RestartNeeds):
             own_settings=self.own_settings,
             same_program=self.same_program,
         )
-        state = replace(state, restarted=frozenset(self.restarted))
+        state = replace(state, restarted=frozenset(self.restarted), supervised=frozenset(self.starts) - self.unmanaged)
         return replace(state, outdated=outdated, announce=announce, refused=refused, memory=self.memory)
 
 

@@ -14,12 +14,13 @@ from shardwright.members.replication.control.save_files import save_snapshots
 from shardwright.members.run_context import RunContext
 from shardwright.members.settings.control.client_limit import without_client_limits
 from shardwright.model.frozen import frozen
-from shardwright.model.plan import Configure, CopyFunctions, Forget, Phase, Reset, Restart, Step
+from shardwright.model.plan import Configure, CopyFunctions, Forget, Phase, Reset, Restart, Shutdown, Step
 from shardwright.model.seat import Seat
 from shardwright.model.slot_steps import CloseSlot, FinishSlot, MigrateSlots, NameOwner
 from shardwright.model.wire import Silence
 from shardwright.modes.cluster.commands import commands
 from shardwright.modes.cluster.control.flush import flush_commands
+from shardwright.modes.cluster.control.phases.leave import shut_down
 from shardwright.modes.cluster.observation import Role
 from shardwright.modes.cluster.state import ClusterState
 from shardwright.ports import Answer, Command, ReplyError, Transport, Unordered
@@ -98,8 +99,11 @@ class PhaseSender:
     def _sent(self, steps: Sequence[Step]) -> tuple[Refusal, ...]:
         context = self._means
         unsaved = self._save_snapshots(steps)
-        plain = [step for step in steps if not isinstance(step, CopyFunctions | FinishSlot | MigrateSlots | Restart)]
+        special = CopyFunctions | FinishSlot | MigrateSlots | Restart | Shutdown
+        plain = [step for step in steps if not isinstance(step, special)]
         refusals = [Refusal(step, why) for step, why in unsaved.items()]
+        # First, because only an ID that is left to forget tells the next run that a server may have to stop.
+        refusals += self._stopped([step.node for step in steps if isinstance(step, Shutdown)])
         refusals += _send_plain([step for step in plain if step not in unsaved], context.transport)
         lacking = copy_functions([step for step in steps if isinstance(step, CopyFunctions)], context.transport)
         refusals += [Refusal(step, why, perhaps_done=True) for step, why in lacking.items()]
@@ -110,6 +114,17 @@ class PhaseSender:
             with without_client_limits(settings, context):
                 refusals += self._moved(moves)
         return tuple(refusals)
+
+    def _stopped(self, seats: Sequence[Seat]) -> list[Refusal]:
+        if not seats:
+            return []
+        supervisor = self._means.supervisor
+        failures = supervisor.stop(seats) if supervisor is not None else {}
+        refusals = [Refusal(Shutdown(seat), why, perhaps_done=True) for seat, why in failures.items()]
+        # This reaches the servers that the supervisor does not run. If one refuses, the proof warns of it.
+        for seat, why in shut_down(seats, self._means.transport).items():
+            refusals.append(Refusal(Shutdown(seat), why, lost=True))
+        return refusals
 
     def _moved(self, moves: Sequence[FinishSlot | MigrateSlots]) -> list[Refusal]:
         from shardwright.members.replication.control.distance import distance

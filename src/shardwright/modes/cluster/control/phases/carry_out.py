@@ -27,6 +27,7 @@ from shardwright.model.plan import (
     Restart,
     RewriteAof,
     SetEpoch,
+    Shutdown,
     Step,
 )
 from shardwright.model.progress import PhaseProgress
@@ -35,6 +36,7 @@ from shardwright.modes.cluster.control.observation.read_restart_needs import Res
 from shardwright.modes.cluster.control.phases.apply import PhaseSender, Refusal
 from shardwright.modes.cluster.control.phases.diagnose import bus_error, unmet_error
 from shardwright.modes.cluster.control.phases.elections import Elections
+from shardwright.modes.cluster.control.phases.leave import await_clients
 from shardwright.modes.cluster.control.phases.refused_steps import already_done, may_retry, refused_error
 from shardwright.modes.cluster.control.phases.restart import changed_role, delaying_primaries, syncing_at_once
 from shardwright.modes.cluster.control.phases.wait import PhaseWait
@@ -106,6 +108,8 @@ class PhaseRunner:
         leaving = [step.node for step in phase.steps if isinstance(step, Reset) and step.node in self.topology.spares]
         if leaving and self.context.supervisor is not None:
             self.context.supervisor.withdraw(leaving)
+        if known := [step.node for step in phase.steps if isinstance(step, Reset) and step.after_clients]:
+            await_clients(known, self.context, phase.name)
         # An interrupted run may have reset these nodes. They are empty and get a new epoch.
         self._drop_old_aofs(
             phase, [s.node for s in phase.steps if isinstance(s, SetEpoch) and _is_empty(s.node, before)]
@@ -214,16 +218,20 @@ class PhaseRunner:
         return waited.state
 
     def _empty_files_of_spares(self, phase: Phase, before: ClusterState) -> None:
-        """A repair before spares join. With old keys on its disk, a member would import their slots after a crash."""
-        spares = sorted({step.node for step in phase.steps if isinstance(step, Meet) and step.node in before.resting})
+        """A repair before spares join or stop. With old keys on its disk, a server claims their slots at a start."""
+        spares = sorted(
+            {step.node for step in phase.steps if isinstance(step, Meet | Shutdown)} & before.resting.keys()
+        )
         self._drop_old_aofs(phase, spares)
         steps = {seat: SaveSnapshot(seat) for seat in spares if not before.resting[seat].aof_enabled}
         if not steps:
             return
         repair = replace(phase, name="save to disk", steps=tuple(steps.values()), kind=PhaseKind.REPAIR)
         self.context.record.extend([repair])
-        if failed := save_snapshots([*steps], repair, self.context):
-            raise refused_error(phase, [Refusal(steps[seat], why) for seat, why in failed.items()])
+        failed = save_snapshots([*steps], repair, self.context)
+        # A bad disk may be the reason why a server leaves.
+        if refusals := [Refusal(steps[seat], why) for seat, why in failed.items() if Shutdown(seat) not in phase.steps]:
+            raise refused_error(phase, refusals)
 
     def _drop_old_aofs(self, phase: Phase, nodes: list[Seat]) -> None:
         """A repair: delete old append-only files of these nodes, which are empty, before they get keys."""

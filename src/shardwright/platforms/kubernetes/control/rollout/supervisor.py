@@ -37,6 +37,7 @@ class PodSupervisor:
         withdraw: takes pods out of the Service for clients.
         coming: in a preview, the result of `coming_restarts`.
         before_restart: is called with the pods that are about to be deleted.
+        end_surplus: ends surplus pods that are empty.
     """
 
     def __init__(
@@ -51,8 +52,9 @@ class PodSupervisor:
         withdraw: Callable[[Collection[str]], object] = id,
         coming: Mapping[str, str] | None = None,
         before_restart: Callable[[Collection[str]], object] = id,
+        end_surplus: Callable[[Collection[str]], object] = id,
     ) -> None:
-        self._before_restart = before_restart
+        self._before_restart, self._end_surplus = before_restart, end_surplus
         self._stale, self._withdraw, self._coming = stale, withdraw, coming or {}
         self._api, self._wait, self._spec = api, wait, spec
         self._cluster, self._image = spec.name, pods_of(spec).image
@@ -112,6 +114,11 @@ class PodSupervisor:
     def withdraw(self, nodes: Collection[Seat]) -> None:
         """See `ports.Supervisor.withdraw`."""
         self._withdraw({seat_name(seat) for seat in nodes})
+
+    def stop(self, nodes: Collection[Seat]) -> Mapping[Seat, str]:
+        """See `ports.Supervisor.stop`."""
+        self._end_surplus({seat.name for seat in nodes})
+        return {}
 
     def last_words(self, node: Seat) -> str:
         """See `ports.Supervisor.last_words`. Gives the last lines of the log."""
