@@ -95,7 +95,7 @@ class Disk:
         waiting: why its guard waits, or has refused the start; empty if it does neither.
         failed_replicas: see `FailedReplica`.
         replaced: the directories of `aside` with the files of a primary that was replaced while it was cut off.
-        late: whether it is unknown because it could not be mounted in time.
+        missed: whether it is unknown although the run has tried to mount and read it, as its copy may have to lead.
     """
 
     unknown: str = ""
@@ -116,7 +116,7 @@ class Disk:
     waiting: str = ""
     failed_replicas: tuple[FailedReplica, ...] = ()
     replaced: frozenset[str] = frozenset()
-    late: bool = False
+    missed: bool = False
 
 
 NOT_LOOKED_AT = Disk(unknown="its disk was not checked")

@@ -93,6 +93,25 @@ class TestCluster:
         assert len({*pods.kubectl("get", "pods", *leaders, "--output=jsonpath={..nodeName}").split()}) == 3
         assert list(data.glob("aside/*/appendonlydir/*.incr.aof"))
 
+    def test_a_start_asks_if_the_volume_with_the_newest_copy_cannot_be_mounted(self, cluster, tmp_path):
+        pods, (primary, replica) = cluster.pods, cluster.members(3)
+        shutil.copytree(data_of(pods, primary), tmp_path / "older")
+        time.sleep(8)  # append-only files are compared by their times
+        cluster.write()
+        does(pods, *STOP)
+        put_back(tmp_path / "older", data_of(pods, primary))
+        volume = data_of(pods, replica).parent
+        away = volume.rename(volume.with_name(f"{volume.name}.away"))
+        volume.touch()  # the kubelet would create a directory that is missing
+        try:
+            said = refuses(pods, "--allow discards-writes", "start")
+        finally:
+            volume.unlink()
+            away.rename(volume)
+        assert f"{replica} is unreachable (no pod could mount its volume: FailedMount" in said
+        does(pods, "start")
+        assert cluster.has_all_keys()
+
     def test_a_deploy_replaces_a_primary_that_crashes_on_damaged_files(self, cluster):
         """A tool that applies manifests starts the pods of a stopped cluster without a look at their volumes."""
         pods, (primary, _) = cluster.pods, cluster.members(2)

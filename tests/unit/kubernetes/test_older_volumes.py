@@ -16,7 +16,12 @@ from tests.unit.kubernetes.deployments import POD, environment
 
 from shardwright.app.kubernetes import disks
 from shardwright.errors import ApplyError
+from shardwright.members.replication.recovery_phases import Consents, Survey
+from shardwright.members.replication.recovery_plan import plan_recovery
+from shardwright.members.replication.survey import ShardSurvey, member_at
 from shardwright.model.progress import no_progress
+from shardwright.model.seat import Seat
+from shardwright.model.wire import Silence
 from shardwright.platforms.kubernetes.control.client.api import Api
 
 SPACE = "/api/v1/namespaces/pods"
@@ -26,10 +31,14 @@ WRITE = b"*3\r\n$3\r\nSET\r\n$1\r\nk\r\n$1\r\nv\r\n"
 
 
 class Shard:
-    """Two pods whose servers are down, and their volumes. `unmountable` has the reason why a volume can't be mounted."""
+    """Two pods whose servers are down, and their volumes. `unmountable` has the reason why a volume can't be mounted.
+
+    `needed` are the pods whose copies may decide who leads.
+    """
 
     def __init__(self, server, directory):
         self.server, self.directory, self.unmountable = server, directory, {}
+        self.needed = ()
         self.last_writes = {OLDER: int(time.time()) - 600, NEWER: int(time.time()) - 60}
         for name, moment in self.last_writes.items():
             file = self.data(name) / AOF
@@ -68,7 +77,7 @@ class Shard:
     @contextmanager
     def mounted(self, names, **_):
         running = {name: name for name in names if name not in self.unmountable}
-        yield SimpleNamespace(running=running, failures=self.unmountable, late=set())
+        yield SimpleNamespace(running=running, failures=self.unmountable, needed=self.needed)
 
     def script(self, name, script, *_):
         """Run a script on a volume. No server may run or start while its files move."""
@@ -105,6 +114,24 @@ def test_a_volume_that_cannot_be_read_does_not_count_as_empty(shard):
     found = shard.read()
     assert "FailedAttachVolume" in found[NEWER].unknown
     assert "other/pod" in found[OLDER].unknown
+
+
+@pytest.mark.parametrize("is_needed", [True, False])
+@pytest.mark.parametrize("problem", ["FailedMount", "FailedCreate", "unreadable"])
+def test_a_primary_starts_without_a_copy_that_may_lead_only_with_consent(shard, problem, is_needed):
+    shard.needed = (OLDER, NEWER) if is_needed else ()
+    if problem == "unreadable":
+        (shard.data(NEWER) / ".shardwright-pod").write_text("other/pod\n")
+    else:
+        shard.unmountable[NEWER] = problem
+    for _ in range(2):  # a run waits only in its first survey
+        found = shard.read()
+        seats = (Seat(OLDER, ""), Seat(NEWER, ""))
+        primary, replica = (member_at(seat, Silence(seat, "refused", ""), found[seat.name]) for seat in seats)
+        survey = Survey([ShardSurvey("slots 0-5460", primary, (replica,))], in_pods=True)
+        assert (plan_recovery(survey, Consents()).refusal is not None) == is_needed
+        assert plan_recovery(survey, Consents(["discards-writes"])).refusal is None
+        shard.needed = ()
 
 
 @pytest.mark.parametrize("with_identity", [False, True])

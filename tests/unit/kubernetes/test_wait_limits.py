@@ -143,7 +143,9 @@ def troubled(name, reason):
     [
         ("FailedScheduling", ["one-0"], 300),
         ("FailedAttachVolume", ["one-0"], 480),
-        ("FailedMount", ["one-0"], 3),
+        ("FailedMount", ["one-0"], 30),
+        ("FailedMount", [], 3),
+        ("FailedCreate", ["one-0"], 3),
         ("FailedScheduling", [], 3),
     ],
 )
@@ -151,7 +153,7 @@ def test_a_disk_pod_that_is_needed_waits_out_what_is_temporary(reason, needed, l
     api, _ = troubled("disk-0", reason)
     mounts = DiskPods(api, api.clock, SPEC, dict, needed)
     mounts._await({"one-0": "disk"})
-    assert (reason in mounts.failures["one-0"], bool(mounts.late)) == (True, limit > 3)
+    assert reason in mounts.failures["one-0"]
     assert limit <= api.looks[-1] <= limit + 2
 
 
@@ -162,7 +164,7 @@ def test_a_disk_pod_that_is_needed_waits_out_what_is_temporary(reason, needed, l
         (True, "{}", {}, False),
         (False, "", {}, False),
         (False, "{}", {"changing": ["one"]}, False),
-        (False, "{}", {"late": {"one-0"}}, False),
+        (False, "{}", {"missed": {"one-0"}}, False),
     ],
 )
 def test_a_run_waits_only_for_a_copy_that_may_lead_and_only_once(ready, record, options, waits):
@@ -186,7 +188,7 @@ def test_pods_get_their_volumes_when_kubernetes_detaches_them_after_six_minutes(
 
 
 def test_a_stopped_primary_leads_without_a_copy_that_was_not_read_in_time_only_with_consent():
-    disks = {"one-0": Disk(position=Position(offset=9)), "one-1": Disk(unknown="FailedScheduling", late=True)}
+    disks = {"one-0": Disk(position=Position(offset=9)), "one-1": Disk(unknown="FailedScheduling", missed=True)}
     primary, replica = (
         member_at(Seat(name, ""), Silence(Seat(name, ""), "refused", ""), disk) for name, disk in disks.items()
     )

@@ -41,7 +41,7 @@ TRAITS = {
     "reached": {"running": True},
     "off": {"unknown": "fenced", "fenced": True},
     "unmounted": {"unknown": "not mounted", "pending": True},
-    "late": {"unknown": "FailedScheduling", "late": True},
+    "late": {"unknown": "FailedScheduling", "missed": True},
 }
 DEAD_HOST = ObservationError("host-unreachable", "a host does not answer", hint="bring it back")
 NO_OWNER = PlanError("slot-owner-missing", "slots have no owner", hint="deploy")

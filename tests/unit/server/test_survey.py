@@ -22,7 +22,7 @@ FILES = {"start": START, "aside": {"old": ON_DISK}, "reported": frozenset({"old"
 FILES["newer"] = frozenset({"oldest"})
 DISK = Disk(position=ON_DISK, **FILES)
 MEMBER = Member("a:6379", SEAT, ON_DISK, **FILES)
-UNMOUNTED = {"unknown": "not mounted", "pending": True, "fenced": True, "late": True}
+UNMOUNTED = {"unknown": "not mounted", "pending": True, "fenced": True, "missed": True}
 CRASHED = {"damage": "bad file", "crashed": True, "waiting": "a replica is silent"}
 
 

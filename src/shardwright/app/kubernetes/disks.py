@@ -55,15 +55,15 @@ PHASE = "read the volumes"
 class Volumes:
     """The volumes of the servers, for one look or one change.
 
-    `late` are the servers whose volumes this run has waited for in vain. `changing` are the StatefulSets that it changes.
-    `skipped` are the pods that it goes on without.
+    `missed` are the servers whose volumes this run has needed, and could not read. `changing` are the StatefulSets that
+    it changes. `skipped` are the pods that it goes on without.
     """
 
     platform: KubernetesPlatform
     session: Session
     _pods: Mapping[str, PodState] = field(default_factory=dict)
     _templates: dict[str, Mapping[str, Any]] = field(default_factory=dict)
-    late: set[str] = field(default_factory=set)
+    missed: set[str] = field(default_factory=set)
     changing: Collection[str] = ()
     skipped: Collection[str] = ()
 
@@ -146,9 +146,12 @@ class Volumes:
             self._mounted(others, only_reads=True) as mounts,
         ):
             disks |= self._survey(mounts.running, stopped)
-        self.late |= mounts.late
         for name, why in mounts.failures.items():
-            disks[name] = Disk(unknown=f"no pod could mount its volume: {why}", late=name in self.late)
+            disks[name] = Disk(unknown=f"no pod could mount its volume: {why}")
+        self.missed.update(name for name in mounts.needed if disks[name].unknown)
+        for name in others:
+            if name in self.missed and disks[name].unknown:
+                disks[name] = replace(disks[name], missed=True)
         return disks
 
     def _worth_waiting(self, names: Collection[str]) -> list[str]:
@@ -162,7 +165,7 @@ class Volumes:
                 return []
         served = {set_of(name) for name, pod in self._pods.items() if pod.ready and not pod.leaving}
         # The old template may be the very reason why no pod starts.
-        return [name for name in names if set_of(name) not in {*served, *self.changing} and name not in self.late]
+        return [name for name in names if set_of(name) not in {*served, *self.changing} and name not in self.missed]
 
     def _await_deleted(self, names: Collection[str]) -> None:
         """Let those of these pods end that are being deleted. Until then, their servers hand over and save."""

@@ -137,7 +137,7 @@ class PodSite:
     """See `Site`. `image` is that of the bundled engine; None if `cluster.yml` names another.
 
     `_unchanged` says that `_rollout` still describes the pods. `_has_data` has the result of the last look at the disks.
-    `_late` is that of `Volumes`.
+    `_missed` is that of `Volumes`.
     """
 
     session: Session
@@ -148,7 +148,7 @@ class PodSite:
     _rollout: Rollout | None = None
     _unchanged: bool = False
     _has_data: dict[str, bool] = field(default_factory=dict)
-    _late: set[str] = field(default_factory=set)
+    _missed: set[str] = field(default_factory=set)
 
     def look(self) -> None:
         """Does nothing: the platform asks the API server whenever it needs to."""
@@ -324,7 +324,7 @@ class PodSite:
         changes = self._rollout.changes if self._rollout is not None else ()
         changing = [one.manifest.name for one in changes if one.manifest.kind == "StatefulSet" and one.fields]
         disks = Volumes(
-            self.platform, self.session, late=self._late, changing=changing, skipped=self.platform.skipped()
+            self.platform, self.session, missed=self._missed, changing=changing, skipped=self.platform.skipped()
         ).read(stopped)
         self._has_data.clear()
         self._has_data |= {seat.name: disk.position is not None for seat, disk in disks.items() if not disk.unknown}

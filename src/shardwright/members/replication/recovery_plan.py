@@ -88,9 +88,9 @@ def _open_question(recoveries: Sequence[Recovery], survey: Survey, consents: Con
 
     hazards = [hazard for recovery in due for hazard in recovery.hazards]
     for recovery in due:
-        # A disk that was not mounted in time may have the newest copy.
-        has_late_disk = any(member.late for member in recovery.awaited)
-        if has_late_disk or _waits_for_ever(recovery):
+        # A disk that could not be mounted or read may have the newest copy.
+        has_missed_disk = any(member.missed for member in recovery.awaited)
+        if has_missed_disk or _waits_for_ever(recovery):
             hazards += recovery.wait_hazards
     return refusals.choice(due, hazards) or refusals.consent(hazards, due, consents)
 

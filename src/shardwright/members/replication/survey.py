@@ -82,7 +82,7 @@ class Member:
         loaded: its last start in any role, unless it has copied another member since.
         waiting: why its guard keeps it down; empty if it does not.
         replaced: see `Disk.replaced`.
-        late: see `Disk.late`.
+        missed: see `Disk.missed`.
     """
 
     name: str
@@ -108,7 +108,7 @@ class Member:
     loaded: Start | None = None
     waiting: str = ""
     replaced: frozenset[str] = frozenset()
-    late: bool = False
+    missed: bool = False
 
 
 @frozen
@@ -179,7 +179,7 @@ def member_at(seat: Seat, answer: ServerAnswer | Silence, disk: Disk) -> Member:
     if not is_down(answer):
         return replace(member, running=True, unknown=answer.detail, pending=True)
     if disk.unknown:
-        return replace(member, unknown=disk.unknown, pending=disk.pending, fenced=disk.fenced, late=disk.late)
+        return replace(member, unknown=disk.unknown, pending=disk.pending, fenced=disk.fenced, missed=disk.missed)
     if disk.running and not disk.waiting and answer.reason not in NO_SERVER:
         return replace(member, unknown="it runs, but does not answer")
     return replace(member, damage=disk.damage, crashed=disk.crashed, loaded=disk.start, waiting=disk.waiting)

@@ -20,9 +20,12 @@ from shardwright.waiting import Wait
 
 LIMIT = 90.0
 """Seconds for a pod to get its volume and its image."""
+MOUNT_LIMIT = 30.0
+"""Seconds for the kubelet to try a mount again. They are few, because a shard may be down meanwhile."""
 TEMPORARY = {
     "FailedScheduling": watch_pods.LIMIT,
     "FailedAttachVolume": watch_pods.ATTACH_LIMIT,
+    "FailedMount": MOUNT_LIMIT,
     "ErrImagePull": LIMIT,
     "ImagePullBackOff": LIMIT,
 }
@@ -51,7 +54,6 @@ class DiskPods:
         progress: is told why a pod does not start.
         running: the name of the pod that has the volume, by the name of the server's pod.
         failures: why there is no such pod, by the same name.
-        late: the `needed` servers among them whose problem has not ended in time.
     """
 
     api: Api
@@ -63,7 +65,6 @@ class DiskPods:
     progress: Progress = no_progress
     running: dict[str, str] = field(default_factory=dict)
     failures: dict[str, str] = field(default_factory=dict)
-    late: set[str] = field(default_factory=set)
     _refused: set[str] = field(default_factory=set, init=False)
     """The servers whose last pod the namespace has refused to create."""
     _repelled: Mapping[str, Collection[str]] = field(default_factory=dict, init=False)
@@ -149,7 +150,6 @@ class DiskPods:
                         wait.tell(f"the pod that reads the volume of {name}: {reason or 'starting'} {words[:120]}")
                         continue
                     self.failures[name] = f"{reason or 'starting'} after {waited:.0f} s: {words}"
-                    self.late.add(name)
                 elif has_problem:
                     self.failures[name] = f"{reason}: {words}"
                     if reason == _REFUSED:
