@@ -328,10 +328,14 @@ def test_a_run_that_is_killed_while_servers_close_their_links_leaves_them_open(e
         wait_for(lambda: limit() == "0", "the host has restored the limit", 120)
 
 
-def test_a_lower_maxmemory_after_a_removal_needs_its_consent(edited):
+@pytest.mark.parametrize("is_noted", [True, pytest.param(False, marks=pytest.mark.long)], ids=["noted", "unknown"])
+def test_a_lower_maxmemory_after_a_removal_needs_its_consent(edited, is_noted):
     edited.begin(document(ALONE, CACHE))
     keys = fill(edited.first_port)
     edited.does("shardwright remove . --allow stops-servers")
+    if not is_noted:
+        (note,) = edited.directory.glob("base/**/.shardwright-evicts-from")
+        note.unlink()
     edited.write(document(ALONE, CACHE, SMALLER))
     assert "evicts-keys" in reasons(edited.types(DEPLOY)[1])
     assert key_count(edited.first_port) == keys

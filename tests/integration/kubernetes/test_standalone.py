@@ -162,7 +162,8 @@ users:
 
 
 @pytest.mark.long
-def test_a_lower_maxmemory_after_a_removal_needs_its_consent(made: SentinelPods) -> None:
+@pytest.mark.parametrize("is_noted", [True, False], ids=["noted", "unknown"])
+def test_a_lower_maxmemory_after_a_removal_needs_its_consent(made: SentinelPods, is_noted: bool) -> None:
     def write(limit: str) -> None:
         pods.write((MODE[0], f"mode: standalone\nsettings: {{maxmemory: {limit}, maxmemory-policy: allkeys-lru}}"))
 
@@ -172,6 +173,8 @@ def test_a_lower_maxmemory_after_a_removal_needs_its_consent(made: SentinelPods)
     made.at("cache").mset({f"key:{number}": "x" * 100_000 for number in range(200)})
     code, output = pods.run("remove", "--allow", "stops-servers")
     assert code == 0, output
+    if not is_noted:
+        pods.kubectl("annotate", "persistentvolumeclaims", "--all", "shardwright/evicts-from-")
     write("8mb")
     assert "evicts-keys" in pods.run("deploy")[1]
     write("100mb")

@@ -52,8 +52,11 @@ def deploy_with_pyinfra(pods):
 def test_local_volumes_are_made_on_the_nodes_and_members_stay_apart(lab: KubernetesLab, tmp_path: Path) -> None:
     with pods_of(lab, tmp_path, import_engine(lab, tmp_path), "disks") as pods, ssh_to_nodes(lab, tmp_path) as ssh:
         bind_cluster_role(pods)
-        pods.write(("name: cache", "name: disks"), ("1Gi}\n", f"1Gi, local: /run/node/disk}}\n{ssh.nodes()}"))
+        # Such directories may have data, so the servers get their eviction policy only once they run.
+        evicts = ("settings: {", "settings: {maxmemory: 50mb, maxmemory-policy: allkeys-lru, ")
+        pods.write(("name: cache", "name: disks"), ("1Gi}\n", f"1Gi, local: /run/node/disk}}\n{ssh.nodes()}"), evicts)
         deploy_with_pyinfra(pods)
+        assert "maxmemory-policy allkeys-lru" in pods.kubectl("get", "configmap", "disks", "--output=json")
         assert (pods.whole(), "nothing was changed" in deploy(pods)) == (True, True)
         placed = json.loads(pods.kubectl("get", "pods", "--output=json"))["items"]
         nodes = {(pod["metadata"]["labels"]["shardwright/shard"], pod["spec"]["nodeName"]) for pod in placed}

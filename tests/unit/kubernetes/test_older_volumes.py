@@ -23,6 +23,7 @@ from shardwright.model.progress import no_progress
 from shardwright.model.seat import Seat
 from shardwright.model.wire import Silence
 from shardwright.platforms.kubernetes.control.client.api import Api
+from shardwright.platforms.survey_script import DiskVerb
 
 SPACE = "/api/v1/namespaces/pods"
 OLDER, NEWER = "cache-shard-1-0", "cache-shard-1-1"
@@ -144,6 +145,14 @@ def test_only_the_named_volume_has_its_files_moved_aside(shard, with_identity):
     assert not shard.is_closed(OLDER)
     assert (shard.data(NEWER) / AOF).read_bytes() == WRITE
     assert f"{SPACE}/pods/{NEWER}" in shard.server.objects
+
+
+@pytest.mark.parametrize("is_newer", [False, True])
+def test_only_a_set_that_is_not_newer_gets_the_mark_to_expire(shard, is_newer):
+    shard.volumes.set_aside([OLDER])
+    (kept,) = shard.data(OLDER).glob("aside/*")
+    shard.volumes.mark([OLDER], DiskVerb.REPORTED, [kept.name] if is_newer else [])
+    assert (kept / "reported").exists() != is_newer
 
 
 def test_files_that_cannot_be_kept_stay_in_place(shard):

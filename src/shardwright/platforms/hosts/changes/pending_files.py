@@ -104,11 +104,13 @@ def _edit_of(file: File, blueprint: Blueprint, state: HostState) -> FileChange |
 def _former_limit(server: Instance, blueprint: Blueprint, state: HostState) -> int | None:
     """The `eviction_limit` of a server whose file is gone; None if it has no data that could be evicted."""
     # A removal deletes the guard's note of this server, too. With that note, an earlier removal's limit may be outdated.
-    if server.endpoint.port not in state.adopted:
-        return dict(state.eviction_limits).get(server.name)
+    noted = dict(state.eviction_limits)
+    if server.endpoint.port not in state.adopted and server.name in noted:
+        return noted[server.name]
     if not state.data_of(server.name).held:
         return None
-    for neighbour in blueprint.servers:
-        if text := state.config_of(neighbour.name):
-            return eviction_limit(text)
+    if server.endpoint.port in state.adopted:
+        for neighbour in blueprint.servers:
+            if text := state.config_of(neighbour.name):
+                return eviction_limit(text)
     return 0  # any limit may be a lower one

@@ -630,7 +630,8 @@ class KubernetesPlatform:
             wanted = public_configuration(self.spec, self.processes)
             self._check_configuration(files, wanted, pods.values(), refusals)
             self._remember_lines(files.get("server.conf", ""), wanted)
-            self._deployed = self._deployed or file_before_removal(claims, wanted)
+            has_directories = pods_of(self.spec).export is not None or bool(pods_of(self.spec).local)
+            self._deployed = self._deployed or file_before_removal(claims, wanted, has_directories=has_directories)
             rollout = self._plan_rollout(pods, claims, refusals)
             if self._newer_guard and self._newer_guard.outdated:
                 command = way_back(self.spec.name, self.api.namespace)

@@ -25,9 +25,13 @@ def note_eviction_limit(api: Api, spec: ClusterSpec) -> None:
     api.run_parallel(lambda name: api.mark("PersistentVolumeClaim", name, annotations=note), read_claims(api, spec))
 
 
-def file_before_removal(claims: Mapping[str, Object], wanted: str) -> str:
-    """See `assumed_file`. Empty if no claim has a note."""
-    return max((assumed_file(wanted, limit) for limit in _noted_limits(claims).values()), default="")
+def file_before_removal(claims: Mapping[str, Object], wanted: str, *, has_directories: bool = False) -> str:
+    """See `assumed_file`. Empty if no volume can have data. With `has_directories`, data outlasts its claim."""
+    limits = _noted_limits(claims)
+    has_unnoted_volume = any(claim["spec"].get("volumeName") for name, claim in claims.items() if name not in limits)
+    if has_unnoted_volume or (has_directories and not limits):
+        return assumed_file(wanted, 0)  # any limit may be a lower one
+    return max((assumed_file(wanted, limit) for limit in limits.values()), default="")
 
 
 def drop_eviction_notes(api: Api, claims: Mapping[str, Object]) -> None:
