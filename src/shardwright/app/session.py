@@ -29,6 +29,7 @@ from shardwright.members.replication.key_watch import KeyWatch
 from shardwright.members.run_context import RunContext
 from shardwright.members.security.control.password_rotation import Rotation
 from shardwright.model.hazard_kind import HazardKind
+from shardwright.model.kept_set import KeptSet
 from shardwright.model.login import Login
 from shardwright.model.option_words import Wording
 from shardwright.model.plan import Step
@@ -76,6 +77,7 @@ class Session:
         started: when the run started, in seconds since 1970.
         run_id: the run's ID, also in its record.
         found: findings of earlier stages, for the report.
+        newer_sets: the files aside in which the run has found writes that their shard lacks.
         announcements: what the run has said about its plans. A preview shows it, and the report has it.
         steps: what the run has done to the servers.
         proof: the result of the verification, once there is one.
@@ -105,6 +107,7 @@ class Session:
     started: float = field(default_factory=time.time)
     run_id: str = ""
     found: tuple[Finding, ...] = ()
+    newer_sets: set[KeptSet] = field(default_factory=set)
     announcements: Announcements = field(default_factory=Announcements)
     steps: PhaseRecord = field(default_factory=PhaseRecord)
     proof: RunResult | None = None

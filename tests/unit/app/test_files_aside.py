@@ -52,10 +52,11 @@ class Shard:
             return [ShardSurvey("cache", Member("b", Seat("b", "b"), **files, **primary), ())]
         return [ShardSurvey("cache", Member("a", Seat("a", "a"), **primary), (Member("b", Seat("b", "b"), **files),))]
 
-    def report(self, *, marks=True, found=()):
+    def report(self, *, marks=True, known=()):
         """The code and the set of each finding of a run."""
         environment = SimpleNamespace(spec=SimpleNamespace(mode=Mode.SENTINEL, hosts=()), mode=self)
-        session = SimpleNamespace(environment=environment, installed=self, site=self, context=nullcontext, found=found)
+        session = SimpleNamespace(environment=environment, installed=self, site=self, context=nullcontext, found=())
+        session.newer_sets = set(known)
         return [(one.code, one.hint.split()[4].split("/")[-1]) for one in report_files_aside(session, marks=marks)]
 
     def expiring(self):
@@ -88,9 +89,10 @@ def test_a_newer_set_stays_when_the_primary_no_longer_shows_its_stale_start(shar
 
 
 def test_it_also_stays_if_the_run_that_has_found_it_restarts_the_primary(shard):
-    found = tuple(newer_files(shard.survey()))
+    known = set()
+    assert newer_files(shard.survey(), known)
     shard.start = RESTARTED
-    assert shard.report(found=found) == [("shard-data", "old")]
+    assert shard.report(known=known) == [("shard-data", "old")]
     assert shard.expiring() == {"old"}
     assert shard.report() == [WARNING]
 

@@ -10,7 +10,7 @@ from __future__ import annotations
 
 import shlex
 import time
-from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterable, Iterator, Mapping
 from contextlib import suppress
 
 from shardwright.app.session import Session
@@ -27,26 +27,24 @@ from shardwright.platforms.hosts.platform import HostsPlatform
 from shardwright.platforms.survey_script import DiskVerb
 from shardwright.spec.model import Mode
 
-NEWER_FILES = "newer-files-aside"
 _STAYS = "They stay until you import them or delete their directory, or until the disk fills up"
 _EXPIRES = "The guard deletes the files 3 days after a deploy reports them, or when the disk fills up"
 
 
-def newer_files(shards: Iterable[ShardSurvey], known: Sequence[Finding] = ()) -> Iterator[Finding]:
-    """A warning for each set of files with writes that the shard lacks, unless `known` has one."""
-    sets: list[KeptSet] = []
+def newer_files(shards: Iterable[ShardSurvey], known: set[KeptSet]) -> tuple[Finding, ...]:
+    """A warning for each set of files with writes that the shard lacks, unless it is `known`. Adds these sets there."""
     texts: dict[KeptSet, str] = {}
     for shard in shards:
         for member in shard.members:
             for path, text in _newer_sets(shard, member, known).items():
-                sets.append(_set_of(member, path))
-                if not _is_named(member, path, known):
-                    texts[_set_of(member, path)] = text
-    for kept, text in texts.items():
-        yield Finding(NEWER_FILES, Severity.WARNING, kept.server, text, _hint(sets, _STAYS))
+                texts[_set_of(member, path)] = text
+    hint = _hint(texts, _STAYS)
+    unknown = [kept for kept in texts if kept not in known]
+    known.update(unknown)
+    return tuple(Finding("newer-files-aside", Severity.WARNING, kept.server, texts[kept], hint) for kept in unknown)
 
 
-def _newer_sets(shard: ShardSurvey, member: Member, known: Sequence[Finding]) -> dict[str, str]:
+def _newer_sets(shard: ShardSurvey, member: Member, known: Collection[KeptSet]) -> dict[str, str]:
     """The words for each set of this member that has writes which the shard lacks, by its directory."""
     primary, texts = shard.primary, {}
     for path in sorted({*member.aside, *member.replaced}):
@@ -59,14 +57,9 @@ def _newer_sets(shard: ShardSurvey, member: Member, known: Sequence[Finding]) ->
         elif member is primary and _was_loaded(member.aside[path], primary):
             continue  # this copy leads after all
         # The primary has restarted or was replaced since a run has compared them.
-        elif path in member.newer or _is_named(member, path, known):
+        elif path in member.newer or _set_of(member, path) in known:
             texts[path] = f"an earlier primary has started from a stale disk. {member.name} keeps newer files in {path}"
     return texts
-
-
-def _is_named(member: Member, path: str, findings: Iterable[Finding]) -> bool:
-    warnings = (finding for finding in findings if finding.code == NEWER_FILES and finding.subject == member.name)
-    return any(warning.message.endswith(path) for warning in warnings)
 
 
 def _set_of(member: Member, path: str) -> KeptSet:
@@ -97,16 +90,16 @@ def report_files_aside(session: Session, *, marks: bool) -> tuple[Finding, ...]:
         return ()
     with session.context() as context:
         shards = session.environment.mode.survey(context, lambda _: disks, time.time())
-    findings = [*newer_files(shards, session.found), *_uncompared_files(shards, session.found)]
+    findings = [*newer_files(shards, session.newer_sets), *_uncompared_files(shards, session.newer_sets)]
     if marks and session.installed is not None:
-        for newer, seats in _marks_due(shards, session.found).items():
+        for newer, seats in _marks_due(shards, session.newer_sets).items():
             with suppress(ShardwrightError):  # then the files stay, and the next run reports them again
                 session.site.mark_disks(seats, DiskVerb.REPORTED, newer)
     known = {finding.message for finding in session.found}
     return tuple(finding for finding in findings if finding.message not in known)
 
 
-def _marks_due(shards: Iterable[ShardSurvey], known: Sequence[Finding]) -> dict[tuple[str, ...], list[Seat]]:
+def _marks_due(shards: Iterable[ShardSurvey], known: Collection[KeptSet]) -> dict[tuple[str, ...], list[Seat]]:
     """The members with a set that lacks its mark, by the names of their newer sets."""
     due: dict[tuple[str, ...], list[Seat]] = {}
     for shard in shards:
@@ -133,7 +126,7 @@ def look_at_disks(session: Session, hosts: Collection[str]) -> Mapping[Seat, Dis
     return look_over_ssh(session.environment, hosts)
 
 
-def _uncompared_files(shards: Iterable[ShardSurvey], known: Sequence[Finding]) -> Iterator[Finding]:
+def _uncompared_files(shards: Iterable[ShardSurvey], known: Collection[KeptSet]) -> Iterator[Finding]:
     """Name each new set that may be newer. After a failover or a second start, nothing shows what has replaced it."""
     for shard in shards:
         for member in shard.members:

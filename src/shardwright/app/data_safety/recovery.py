@@ -70,7 +70,7 @@ class RecoveryRun:
         if not (_is_partly_down(session) or chooses):
             return
         self.plan = _look_and_plan(session)
-        session.found += tuple(newer_files(recovery.shard for recovery in self.plan.recoveries))
+        session.found += newer_files((recovery.shard for recovery in self.plan.recoveries), session.newer_sets)
         if self.plan.refusal is not None:
             raise _with_backups(session, self.plan.refusal)
 
