@@ -34,6 +34,7 @@ _READS = frozenset(
         ("COMMAND", "INFO"),
         ("CONFIG", "GET"),
         ("ACL", "LIST"),
+        ("ACL", "LOG"),
         ("MODULE", "LIST"),
         ("CLIENT", "NO-TOUCH"),
     }

@@ -26,10 +26,12 @@ def auth(s: FakeServer, session: Session, argv: list[bytes]) -> Reply:
 
 
 def acl(s: FakeServer, session: Session, argv: list[bytes]) -> Reply:
-    """ACL LIST, WHOAMI, DRYRUN and SETUSER."""
+    """ACL LIST, WHOAMI, DRYRUN and SETUSER. ACL LOG stays empty."""
     sub = argv[1].decode("latin-1").lower()
     if sub == "whoami":
         return session.user.encode()
+    if sub == "log":
+        return []
     if sub == "list":
         flags = ["sanitize-payload"] if (7, 2) <= s.number < (9, 0) else []
         return [user.line(*flags).encode() for _, user in sorted(s.users.items())]

@@ -456,5 +456,5 @@ def _changes(argv: Sequence[bytes]) -> bool:
     if name == "client":
         return sub in ("pause", "unpause", "kill")
     if name in ("config", "acl", "function"):
-        return sub not in ("get", "list", "whoami", "dryrun")
+        return sub not in ("get", "list", "log", "whoami", "dryrun")
     return name not in READS
