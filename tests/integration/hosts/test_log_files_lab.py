@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import json
+
 import pytest
 from tests.kit.hosts.one_host import OneHost
 from tests.kit.lab import Lab
@@ -106,3 +108,44 @@ def test_without_the_setting_only_the_logs_stay(site: OneHost) -> None:
     assert server.get("key") == "value"
     assert [path for path in site.leftovers() if "logrotate" in path or "paths" in path] == []
     assert "Ready to accept" in site.host.exec("cat /var/log/cache/6379.log").stdout
+
+
+class TestRotationByTheService:
+    """The timer starts logrotate in a sandbox, which a call from a shell lacks."""
+
+    @pytest.fixture(scope="class")
+    def site(self, lab: Lab, tmp_path_factory: pytest.TempPathFactory) -> OneHost:
+        (host,) = lab.fresh(1)
+        drop_ins = "/etc/systemd/system/logrotate.service.d"
+        forced = "[Service]\nExecStart=\nExecStart=/usr/sbin/logrotate -f /etc/logrotate.conf\n"
+        host.exec(f"mkdir {drop_ins} && cat >{drop_ins}/forced.conf && systemctl daemon-reload", stdin=forced)
+        return OneHost(tmp_path_factory.mktemp("rotation"), host, "redis")
+
+    def rotates(self, site: OneHost, log: str) -> bool:
+        assert logs_a_save(site, log)
+        site.host.exec("systemctl reset-failed; systemctl start logrotate", check=False)
+        return site.host.exec(f"grep -q 'DB saved' {log}.1", check=False).returncode == 0
+
+    def warnings(self, site: OneHost) -> list[str]:
+        findings = json.loads(site.does("verify . --json").out)["findings"]
+        return [finding["message"] for finding in findings if finding["code"] == "log-not-rotated"]
+
+    @pytest.mark.parametrize("log", ["/usr/local/var/log/cache.log", "/var/tmp/cache/cache.log"])
+    def test_a_log_out_of_its_reach_gets_a_warning_whose_command_helps(self, site: OneHost, log: str) -> None:
+        wants(site, f"logfile: {log}")
+        deploy = site.does(DEPLOY)
+        assert not self.rotates(site, log)
+        assert "[log-not-rotated]" in deploy.out + deploy.err
+        (warning,) = self.warnings(site)
+        site.host.exec(warning.partition("there:  ")[2])
+        assert self.rotates(site, log)
+        assert self.warnings(site) == []
+
+    def test_a_group_with_a_blank_in_its_name(self, site: OneHost) -> None:
+        log = "/var/log/shared/cache.log"
+        site.host.exec("echo 'domain users:x:5513:' >>/etc/group && install -d -g 5513 -m 2775 /var/log/shared")
+        wants(site, f"logfile: {log}")
+        site.does(DEPLOY)
+        assert self.rotates(site, log)
+        assert logs_a_save(site, log)
+        assert site.host.exec(f"stat -c %G {log}").stdout == "domain users\n"

@@ -3,6 +3,7 @@
 import pytest
 
 from shardwright.app.environment import read
+from shardwright.platforms.hosts.state.confined_clients import socket_warnings
 from shardwright.platforms.hosts.state.named_paths import rotation_files
 from shardwright.platforms.hosts.state.parse import parse
 from shardwright.platforms.hosts.takeover.file_access import access_warnings, socket_hazards
@@ -64,3 +65,12 @@ def test_our_rotation_keeps_a_public_log_readable(mode, next_mode):
     *_, blueprint, state = takeover({"logfile": LOG}, *lines)
     (rule,) = rotation_files(blueprint, state)
     assert f"create {next_mode} redis redis" in rule.content
+
+
+@pytest.mark.parametrize(("has_access", "hazards", "warnings"), [("yes", 1, 0), ("", 0, 1)])
+def test_a_confined_program_needs_consent_only_if_it_can_connect_now(has_access, hazards, warnings):
+    denial = f"socket-denial {SOCKET} httpd_t unconfined_service_t unix_stream_socket connectto {has_access}"
+    *_, state = facts = takeover({"unixsocket": SOCKET}, denial)
+    asked, warned = [one.message for one in socket_hazards(*facts)], [text for _, text in socket_warnings(state)]
+    assert (len(asked), len(warned)) == (hazards, warnings)
+    assert "'(allow httpd_t unconfined_service_t (unix_stream_socket (connectto)))'" in (*asked, *warned)[0]

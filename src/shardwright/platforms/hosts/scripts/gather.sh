@@ -148,8 +148,27 @@ module_files() {
 
 one_named_path() { describe_path "$SW_USER" "${1%% *}" "${1#* }" "$SW_ROTATION"; }
 
+one_log_directory() { # its path without links; and its label, if SELinux keeps logrotate from files with that
+  closed=
+  if is_enforcing && context=$(stat -L -c %C "$1" 2>/dev/null); then
+    verdict system_u:system_r:logrotate_t:s0 "$context" file rename
+    [ "$verdict" != denied ] || { type_of "$context" && closed=$type; }
+  fi
+  as_field "$(readlink -m "$1" 2>/dev/null)"
+  say log-directory "$1" "${field:-$1}" "$closed"
+}
+
+log_directories() {
+  [ -n "${SW_LOG_DIRECTORIES-}" ] || return 0
+  each "$SW_LOG_DIRECTORIES" one_log_directory
+  [ -d /run/systemd/system ] || return 0
+  systemctl show -p LoadState,ProtectSystem,ProtectHome,PrivateTmp,ReadWritePaths,BindPaths logrotate.service |
+    while IFS='=' read -r property value; do say logrotate "$property" "$value"; done
+}
+
 part_paths() {
   each "${SW_NAMED_PATHS-}" one_named_path
+  log_directories
   module_files
   IFS=$newline
   set -f

@@ -79,10 +79,13 @@ log_need() {
 new_directory() { # <./name>: under another name first, so that an interrupted run leaves none that looks like root's own
   [ -n "$writer" ] || { mkdir -p "$1"; return; }
   fresh=$(mktemp -u ./.shardwright.XXXXXX) && mkdir "$fresh" || return 1
-  in_folder "$fresh" chown "$writer:$writer" . && [ ! -e "$1" ] && mv -T "$fresh" "$1" && return 0
+  in_folder "$fresh" chown "$writer:$writer" . && [ ! -e "$1" ] && mv -T "$fresh" "$1" && label_directory "$1" && return 0
   rmdir "$fresh"
   [ -d "$1" ] # another server has made it meanwhile
 }
+
+# SELinux lets clients reach a socket in /run/redis by the label of that directory, and a new one has that of /run.
+label_directory() { [ ! -e /sys/fs/selinux/enforce ] || restorecon "$1" >/dev/null 2>&1 || :; }
 
 new_log() { # <./name>: the directory's group can read it. The server would create it for itself alone.
   owner=$writer:$(stat -c %g .)
@@ -135,7 +138,7 @@ next_log() { # <file of logrotate>: who creates the log after a rotation
 describe_path() { # ... <our file for logrotate>: lines for the inspection of a host
   rule=$([ "$2" != logfile ] || rotation_rule "$3" "$4")
   printf 'named-path\t%s\t%s\t%s\t%s\n' "$3" "$(path_need "$1" "$2" "$3" | tr '\t\n' '  ')" \
-    "$rule" "$(stat -L -c '%a	%U	%G' "${3%/*}" 2>/dev/null)"
+    "$rule" "$(stat -L -c '%a	%U	%G	%g' "${3%/*}" 2>/dev/null)"
   [ -f "$3" ] && [ ! -L "$3" ] || return 0
   printf 'named-log\t%s\t%s\t%s\n' "$3" "$([ -z "$rule" ] || next_log "$rule")" "$(stat -c '%a	%U	%G' "$3")"
 }

@@ -1,4 +1,4 @@
-# shellcheck shell=sh disable=SC2154 # gather.sh sets `first`
+# shellcheck shell=sh disable=SC2034,SC2154 # gather.sh sets `first`, and reads the answers
 # SELinux: the labels of our files, and its denials. Runs in dash and busybox. On other hosts, no function starts a process.
 # Files get the labels that the host's policy names for their paths. Nothing here changes the policy or the mode.
 
@@ -31,6 +31,30 @@ part_selinux() { # of gather.sh
     restorecon -i -n -v $SW_LABELED
     [ -z "$SW_BUNDLE_CURRENT" ] || restorecon -i -n -v -R "$SW_BUNDLE_CURRENT/."
   } 2>/dev/null | awk '/^Would relabel / { print "label\t" $3 "\t" $5 "\t" $7 }'
+}
+
+is_enforcing() { has_selinux && read_first /sys/fs/selinux/enforce && [ "$first" = 1 ]; }
+
+ask_policy() { # <access or create> <context> <context> <class>: sets `answer`; fails if the policy lacks one of them
+  answer=
+  read_first "/sys/fs/selinux/class/$4/index" || return 1
+  # The kernel answers on the descriptor that has asked.
+  answer=$({ printf '%s %s %s' "$2" "$3" "$first" >&3 && tr -d '\0' <&3; } 2>/dev/null 3<>"/sys/fs/selinux/$1")
+  [ -n "$answer" ]
+}
+
+verdict() { # <context of a process> <context> <class> <permission>: sets `verdict` to allowed, denied or unknown
+  verdict=unknown
+  ask_policy access "$1" "$2" "$3" && read_first "/sys/fs/selinux/class/$3/perms/$4" || return 0
+  # The first number has a bit for each permission, and the last one says whether the domain is permissive.
+  if [ $(((0x${answer%% *} >> (first - 1) | 0x${answer##* }) & 1)) = 1 ]; then verdict=allowed; else verdict=denied; fi
+}
+
+context_of() { tr -d '\0\n' 2>/dev/null <"/proc/$1/attr/current"; } # <pid>
+
+type_of() { # <context>: sets `type`
+  type=${1#*:*:}
+  type=${type%%:*}
 }
 
 watch_denials() { ! has_selinux || watched_since=$(date +%s); }

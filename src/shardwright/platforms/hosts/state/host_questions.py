@@ -116,6 +116,7 @@ def _questions(blueprints: tuple[Blueprint, ...]) -> dict[str, str]:
         "SW_LOGFILES": logfiles(first.servers),
         "SW_SYSTEM_PROGRAMS": " ".join(ASKED),
         "SW_ROTATION": first.log_rotation,
+        "SW_LOG_DIRECTORIES": _lines(directory for b in blueprints for directory in rotated_directories(b)),
         "SW_LABELED": _lines(ours),
         "SW_INSTANCES": _lines(map(_instance, every)),
         "SW_KEY_RECORD": KEY_RECORD,
@@ -142,6 +143,15 @@ def _questions(blueprints: tuple[Blueprint, ...]) -> dict[str, str]:
 def logfiles(instances: Iterable[Instance]) -> str:
     """The value of ``SW_LOGFILES`` for `reason.sh`."""
     return " ".join(f"{one.endpoint.port}={one.logfile}" for one in instances if one.logfile not in ("", NO_LOG))
+
+
+def rotated_directories(blueprint: Blueprint) -> list[str]:
+    """The directories with logs that logrotate may be unable to change. Our own below /var/log is none of them."""
+    if blueprint.user is None:
+        return []
+    own = [parent(one.log) for one in blueprint.instances if one.log and not one.log.startswith("/var/log/")]
+    named = [path.directory for path in blueprint.named_paths if path.setting == "logfile"]
+    return sorted({*own, *named})
 
 
 def data_note_path(blueprint: Blueprint) -> str:

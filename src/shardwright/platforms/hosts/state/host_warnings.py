@@ -8,6 +8,7 @@ from shardwright.engines.product import USUAL_CLIENTS
 from shardwright.engines.values import bytes_of
 from shardwright.model.option_words import ENVIRONMENT
 from shardwright.platforms.hosts.blueprint.model import Blueprint, Instance
+from shardwright.platforms.hosts.state.confined_clients import socket_warnings
 from shardwright.platforms.hosts.state.host_questions import disk_place
 from shardwright.platforms.hosts.state.listeners import taken_address_warnings
 from shardwright.platforms.hosts.state.model import DiskState, HostState
@@ -15,6 +16,7 @@ from shardwright.platforms.hosts.state.module_files import unloaded_modules
 from shardwright.platforms.hosts.state.running_instances import is_running
 from shardwright.platforms.hosts.state.system_programs import system_program_warnings
 from shardwright.platforms.hosts.state.unnamed_servers import unnamed_warning
+from shardwright.platforms.hosts.state.unrotated_logs import unrotated_logs
 from shardwright.server.limits import NEARLY
 from shardwright.server.replica_buffers import OUTPUT_LIMITS, replica_limit
 from shardwright.server.sized_defaults import sized_defaults
@@ -46,6 +48,8 @@ def host_warnings(spec: ClusterSpec, blueprint: Blueprint, state: HostState) -> 
     found += _memory(spec, blueprint, state)
     found += _smaller_share(spec, blueprint.host)
     found += system_program_warnings(blueprint, state)
+    found += unrotated_logs(blueprint, state)
+    found += socket_warnings(state)
     found += unloaded_modules(blueprint, state)
     found += taken_address_warnings(blueprint, state)
     found += _unwatched(blueprint, state)

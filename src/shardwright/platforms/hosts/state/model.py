@@ -40,6 +40,7 @@ class NamedPathState:
         directory: the one that holds it.
         log: the file itself, if it is a log.
         is_recreated: whether `rotated_by` leaves a file in its place. Otherwise the server creates the next one.
+        directory_gid: the number of the directory's group.
     """
 
     need: str = ""
@@ -47,6 +48,25 @@ class NamedPathState:
     directory: PathState = field(default_factory=PathState)
     log: PathState = field(default_factory=PathState)
     is_recreated: bool = True
+    directory_gid: str = ""
+
+
+@frozen
+class SocketDenial:
+    """A `permission` that SELinux denies the domain `client` at our Unix socket, and allows at the distribution's.
+
+    Attributes:
+        target: the domain of our server, or the type of the socket's file.
+        kind: the class of that target, in SELinux's words.
+        is_loss: whether a server that allows it listens on `path` now.
+    """
+
+    path: str
+    client: str
+    target: str
+    kind: str
+    permission: str
+    is_loss: bool
 
 
 @frozen
@@ -349,6 +369,9 @@ class HostState:
         logins: (instance, the sha256 of the lines of its configuration file that say who may log in).
         socket_files: (path, IDs of the processes that listen there) for each Unix socket of the blueprint that exists.
         old_sockets: by path, those of them on which another process than ours listens.
+        socket_denials: what keeps confined programs from those sockets.
+        log_directories: (directory with logs, its path without links, its type if SELinux keeps logrotate from it).
+        logrotate: the properties of logrotate.service that say where it may write; empty without systemd.
         socket_group: ``exists`` if the host has their group, ``member`` if the servers' user is in it; else empty.
         config_lines: (instance, a line of its configuration file). Lines with secrets have only their directive,
             and those of users have no hashes.
@@ -450,6 +473,9 @@ class HostState:
     logins: tuple[tuple[str, str], ...] = field(default=(), repr=False)
     socket_files: tuple[tuple[str, tuple[int, ...]], ...] = ()
     old_sockets: tuple[tuple[str, OldSocket], ...] = ()
+    socket_denials: tuple[SocketDenial, ...] = ()
+    log_directories: tuple[tuple[str, str, str], ...] = ()
+    logrotate: tuple[tuple[str, str], ...] = ()
     socket_group: str = ""
     config_lines: tuple[tuple[str, str], ...] = ()
     named: tuple[tuple[str, tuple[str, ...]], ...] = ()

@@ -15,6 +15,7 @@ from shardwright.platforms.hosts.state.model import HostState, NamedPathState
 from shardwright.rendering import render
 
 _REFUSAL = re.compile(r"\[(?P<code>[a-z-]+)\] (?P<text>.*); hint: (?P<hint>.*)")
+_PLAIN_NAME = re.compile(r"[A-Za-z0-9._-]+")
 _ROTATING_OWNERS = ("root", "redis", "valkey")
 """In directories of these accounts, the servers' user may be able to write only the log itself."""
 
@@ -49,6 +50,9 @@ def rotation_files(blueprint: Blueprint, state: HostState) -> tuple[File, ...]:
         is_public = int(directory.mode or "0", 8) & 0o002
         owner = directory.owner if directory.owner in _ROTATING_OWNERS and not is_public else user
         group = user if directory.group in ("", "UNKNOWN") else directory.group
+        # Only logrotate 3.22 can quote a name such as "domain users". Since 3.18, it takes numbers.
+        if not _PLAIN_NAME.fullmatch(group):
+            group = found.directory_gid
         # A log that everybody can read, as an old service may have left it, stays so.
         mode = "0644" if int(found.log.mode or "0", 8) & 0o004 else "0640"
         # Without arguments, `create` copies the owner and the access control list of the old file.

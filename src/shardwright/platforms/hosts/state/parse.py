@@ -27,6 +27,7 @@ from shardwright.platforms.hosts.state.model import (
     PathState,
     ProcessState,
     SavedData,
+    SocketDenial,
     Starter,
     UnitState,
 )
@@ -94,9 +95,9 @@ def _saved_data(row: list[str]) -> SavedData:
 
 
 def _named_path(row: list[str], logs: list[list[str]]) -> NamedPathState:
-    path, need, rotated_by, mode, owner, group, *_ = row
+    path, need, rotated_by, mode, owner, group, gid, *_ = row
     directory = PathState("directory", mode, owner, group) if mode else PathState()
-    named = NamedPathState(need.strip(), rotated_by, directory)
+    named = NamedPathState(need.strip(), rotated_by, directory, directory_gid=gid)
     for log, creator, *access in logs:
         if log == path:
             return replace(named, log=PathState("file", *access[:3]), is_recreated=creator != "server")
@@ -183,6 +184,11 @@ class _Reader:
             logins=tuple((r[0], r[1].partition(" ")[0]) for r in self.all("logins")),
             socket_files=tuple((r[0], tuple(map(_number, r[1].split()))) for r in self.all("socket-file")),
             old_sockets=tuple((r[0], _old_socket(r, self.all("socket-user"))) for r in self.all("old-socket")),
+            socket_denials=tuple(
+                SocketDenial(r[0], r[1], r[2], r[3], r[4], bool(r[5])) for r in self.all("socket-denial")
+            ),
+            log_directories=tuple((r[0], r[1], r[2]) for r in self.all("log-directory")),
+            logrotate=tuple((r[0], r[1]) for r in self.all("logrotate")),
             socket_group=self.one("socket-group")[0],
             config_lines=tuple((r[0], r[1]) for r in self.all("config-line")),
             named=tuple((r[0], tuple(r[1].split())) for r in self.all("named")),

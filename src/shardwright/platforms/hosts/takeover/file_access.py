@@ -13,6 +13,7 @@ from shardwright.model.hazard_kind import HazardKind
 from shardwright.model.plan import Hazard
 from shardwright.model.wording import listed
 from shardwright.platforms.hosts.blueprint.model import Blueprint, Instance
+from shardwright.platforms.hosts.state.confined_clients import denial_text
 from shardwright.platforms.hosts.state.model import HostState, NamedPathState, OldSocket, PathState
 from shardwright.spec.model import ClusterSpec
 
@@ -22,12 +23,14 @@ _NO_APPLICATIONS = ("root", "redis", "valkey")
 
 
 def socket_hazards(spec: ClusterSpec, server: Instance, blueprint: Blueprint, state: HostState) -> Iterator[Hazard]:
-    """A hazard if accounts that can connect to the old socket could not connect to ours."""
+    """A hazard if accounts or confined programs that can connect to the old socket could not connect to ours."""
     if old := dict(state.old_sockets).get(server.socket):
         new = _new_socket(spec, old, _directory(server, state), blueprint, state)
         if users := _locked_out(old, new):
             text = f"{_change(server, old, new)}, which locks out {listed(users)}; {_remedy(old.file, new)}"
             yield Hazard(HazardKind.LOCKS_OUT_CLIENTS, server.name, text)
+    if denials := [denial for denial in state.socket_denials if denial.is_loss and denial.path == server.socket]:
+        yield Hazard(HazardKind.LOCKS_OUT_CLIENTS, server.socket, f"after the takeover, {denial_text(denials)}")
 
 
 def access_warnings(spec: ClusterSpec, server: Instance, blueprint: Blueprint, state: HostState) -> Iterator[str]:
