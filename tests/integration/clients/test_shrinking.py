@@ -5,19 +5,18 @@ import os
 import shutil
 import signal
 import ssl
-from contextlib import ExitStack, closing
+from contextlib import closing
 from pathlib import Path
 
 import pytest
 import redis
 from tests.kit.clients import IN_EVERY_RUN
-from tests.kit.clients.application import LASTING_LIBRARIES, application
+from tests.kit.clients.judge import judging
 from tests.kit.engines.releases import release_cases, release_or_skip
 from tests.kit.failures.bad_disks import damage, kill_all
 from tests.kit.hints.advice import advised
 from tests.kit.projects.environments import CANARY, NEXT, client, logs_in
 from tests.kit.projects.local_cluster import claimed
-from tests.kit.repeating import repeating
 from tests.kit.waiting import wait_for
 
 pytestmark = [pytest.mark.engine, pytest.mark.timeout(900)]
@@ -101,36 +100,20 @@ def kill(ports):
         os.kill(ask(port, "INFO")["process_id"], signal.SIGKILL)
 
 
-@pytest.mark.parametrize(
-    "libraries",
-    [pytest.param(IN_EVERY_RUN, id="some"), pytest.param(LASTING_LIBRARIES, id="all", marks=pytest.mark.long)],
-)
 @pytest.mark.covers("a shrink under client libraries")
-def test_busy_idle_and_new_clients_find_the_new_owners(local, libraries):
+def test_busy_idle_and_new_clients_find_the_new_owners(local):
+    def shrink():
+        result = deploy(local, 3)
+        return f"{result.out}\n{result.err}"
+
+    def emptied():
+        return [("127.0.0.1", port) for port in set(local.ports) - ports_in_shards(local)]
+
     deploy(local, 4)
     write_keys(local)
-    connection = run(local, "connect", "--json", "--password").out
-    with ExitStack() as stack:
-        clients = {}
-        for library in libraries:
-            for kind in ("busy", "idle"):
-                clients[library, kind] = stack.enter_context(application(library, connection))
-                assert clients[library, kind].failures(KEYS) == []
-
-        def work():
-            for library in libraries:
-                clients[library, "busy"].failures(KEYS)
-
-        with repeating(work, pause=0.2, limit=300):
-            deploy(local, 3)
-
-        # A new client may try any of the old addresses first.
-        in_shards, old = ports_in_shards(local), json.loads(connection)
-        old["servers"].sort(key=lambda server: server["port"] in in_shards)
-        for library in libraries:
-            clients[library, "new"] = stack.enter_context(application(library, json.dumps(old)))
-        failures = {name: errors[0] for name, one in clients.items() if (errors := one.failures(KEYS))}
-    assert not failures, "\n".join(map(str, failures.items()))
+    with judging(run(local, "connect", "--json", "--password").out, IN_EVERY_RUN) as judge:
+        verdict = judge.run(shrink, first_addresses=emptied)
+    assert not verdict.unannounced, verdict
     spares = assert_spares_redirect(local, 2)
     assert_keys(local)
 

@@ -5,17 +5,14 @@ makes one call for each key, in a thread or task of its own, and answers with th
 """
 
 import json
-import queue
 import subprocess
 import tempfile
 import threading
-from contextlib import contextmanager
+from contextlib import suppress
+from pathlib import Path
 
-from tests.kit.clients import LIBRARIES, program
+from tests.kit.clients import program
 
-LASTING_LIBRARIES = tuple(LIBRARIES)
-CALL_LIMIT = 90
-"""Seconds for one call. Lettuce gives up after 60."""
 SCRIPT = "redis.call('SET', KEYS[1], ARGV[1]) return redis.call('GET', KEYS[1])"
 
 
@@ -51,6 +48,15 @@ class Program:
         except BrokenPipeError:
             self._process.wait()
 
+    def delays(self):
+        """For each thread, the seconds that it has waited for a processor so far."""
+        delays = {}
+        with suppress(OSError):  # the process has ended
+            for thread in Path(f"/proc/{self._process.pid}/task").iterdir():
+                with suppress(OSError):
+                    delays[thread.name] = int((thread / "schedstat").read_text().split()[1]) / 1e9
+        return delays
+
     def last_words(self):
         """Empty while the process runs."""
         if self._process.poll() is None:
@@ -64,35 +70,3 @@ class Program:
         self._reader.join(10)
         for file in (self._process.stdin, self._process.stdout, self._log):
             file.close()
-
-
-class Application:
-    """One client with plain calls."""
-
-    def __init__(self, library, connection):
-        self.library, self._given, self._replies = library, json.loads(connection), queue.Queue()
-        self._given["servers"] = self._given["proxies"][:1] or self._given["servers"]
-        self.program = Program(library, self._replies)
-
-    def failures(self, keys):
-        """Write and read each key. Returns what the library has said where that failed."""
-        failures = []
-        for key in keys:
-            self.program.send(self.library, self._given, "plain", [f"{{{key}}}:{self.library}"], [self.library])
-            try:
-                reply = self._replies.get(timeout=CALL_LIMIT)
-            except queue.Empty:
-                raise AssertionError(f"{self.library} does not answer. {self.program.last_words()}") from None
-            if reply.get("values") != [self.library]:
-                failures.append(reply.get("error") or str(reply))
-        return failures
-
-
-@contextmanager
-def application(library, connection):
-    """`connection` is the output of ``shardwright connect --json --password``."""
-    one = Application(library, connection)
-    try:
-        yield one
-    finally:
-        one.program.close()

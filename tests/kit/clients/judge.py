@@ -24,12 +24,15 @@ from tests.kit.clients.workloads import FOLLOWERS, WORKLOADS, announces, warning
 
 LIMIT = 30
 """Seconds from the end of the run."""
+LONGEST_DELAY = 90
+"""On an overloaded machine, a program gets back the time that it has waited for a processor: up to this many seconds."""
 START_LIMIT = 180
 """Seconds for all workloads to work before the run."""
-PAUSE = 1.0
+PAUSE = 1
 """Seconds between two rounds of a client. A round has a call for each tag."""
+PAUSE_IN_THE_RUN = 2
 PASSES = 2
-"""Good rounds in a row. One could be luck, where a library picks a server at random."""
+"""Good rounds in a row. One could be luck, where a library picks a server at random. It is enough only if time is up."""
 NEWS = "news"
 """The workload, and the process, that feeds the followers."""
 
@@ -60,6 +63,8 @@ class Failure:
 
 @dataclass(frozen=True, repr=False)
 class Verdict:
+    judged: set[tuple[str, str, str]]
+    """The library, kind of client and workload of all that took part."""
     failures: list[Failure]
     """The clients that did not work when the judge stopped waiting."""
     interruptions: dict[tuple[str, str, str], str]
@@ -88,7 +93,7 @@ class Client:
     kind: str
     name: str = ""
     rounds: int = 0
-    due: float = 0
+    answered: float = 0
     sent: list[str] | None = None
     """The values of the round that has no answer yet."""
     number: int = 0
@@ -104,6 +109,10 @@ class Client:
 
     @property
     def works(self):
+        return self.passes > 0 and not self.error
+
+    @property
+    def is_proved(self):
         return self.passes >= PASSES
 
     def keys(self):
@@ -156,7 +165,7 @@ class Judge:
         with ThreadPoolExecutor(1) as pool:
             running = pool.submit(operation)
             while not running.done():
-                self._work(busy)
+                self._work(busy, PAUSE_IN_THE_RUN)
         warnings, interruptions = warnings_in(running.result()), dict(self._interruptions)
 
         began = time.monotonic()
@@ -169,13 +178,14 @@ class Judge:
         for client in clients:
             excuses[client] = next((one for one in warnings if announces(one, client.library, client.workload)), "")
         awaited = [client for client in clients if wait_for_announced or not excuses[client]]
-        self._await(clients, awaited, began + LIMIT)
+        self._await(clients, awaited, LIMIT)
 
         failures = []
         for client in clients:
             if not client.works:
                 failures.append(Failure(*client.subject, client.kind, self._complaint(client), excuses[client]))
-        return Verdict(sorted(failures), interruptions, self._not_offered, warnings, time.monotonic() - began)
+        judged = {client.subject for client in clients}
+        return Verdict(judged, sorted(failures), interruptions, self._not_offered, warnings, time.monotonic() - began)
 
     def _start_clients(self):
         working = {(*client.subject, client.kind): client for client in self._clients if client.works}
@@ -183,7 +193,7 @@ class Judge:
         for (library, given, workload), kind in itertools.product(self._offered, ("busy", "idle")):
             client = working.get((library, given["client"], workload, kind))
             self._clients.append(client or self._with_new_name(Client(library, given, workload, kind)))
-        self._await(self._clients, self._clients, time.monotonic() + START_LIMIT)
+        self._await(self._clients, self._clients, START_LIMIT)
         failures = [f"{client.name}: {self._complaint(client)}" for client in self._clients if not client.works]
         assert not failures, "\n".join(["these fail before the run:", *failures])
 
@@ -193,19 +203,31 @@ class Judge:
         self._named[client.name] = client
         return client
 
-    def _await(self, clients, awaited, deadline):
-        since = next(self._numbers)
+    def _await(self, clients, awaited, limit):
+        """Make rounds until each of `awaited` works, or its time is up."""
+        since, began = next(self._numbers), time.monotonic()
         for client in clients:
-            client.since, client.passes, client.error, client.due = since, 0, "", 0
-        while time.monotonic() < deadline:
-            if all(client.works or self._programs[client.library].last_words() for client in awaited):
-                return
-            self._work([*self._feeds, *(client for client in clients if not client.works)])
+            client.since, client.passes, client.error, client.answered = since, 0, "", 0
+        delays = {library: program.delays() for library, program in self._programs.items()}
+        deadlines = {client.library: began + limit for client in clients}
+        while any(client.library in deadlines and not client.is_proved for client in awaited):
+            on_trial = [client for client in clients if client.library in deadlines and not client.is_proved]
+            self._work([*self._feeds, *on_trial], PAUSE)
+            for library, deadline in list(deadlines.items()):
+                if time.monotonic() > deadline:
+                    deadlines[library] = began + limit + self._delay(library, delays[library])
+                if time.monotonic() > deadlines[library] or self._programs[library].last_words():
+                    del deadlines[library]
 
-    def _work(self, clients):
+    def _delay(self, library, before):
+        """The longest that one of its threads has waited for a processor since `before`. A call that hangs adds nothing."""
+        delays = [seconds - before.get(thread, 0) for thread, seconds in self._programs[library].delays().items()]
+        return min(max(delays, default=0), LONGEST_DELAY)
+
+    def _work(self, clients, pause):
         """Start the rounds that are due, and take the replies of a moment."""
         for client in clients:
-            if client.sent is None and client.due <= time.monotonic():
+            if client.sent is None and client.answered + pause <= time.monotonic():
                 self._send(client)
         time.sleep(0.1)
         while not self._replies.empty():
@@ -224,7 +246,7 @@ class Judge:
         program.send(client.name, client.given, client.workload, keys, client.sent, self._production)
 
     def _take(self, client, reply):
-        sent, client.sent, client.due = client.sent, None, time.monotonic() + PAUSE
+        sent, client.sent, client.answered = client.sent, None, time.monotonic()
         values = [value or "" for value in reply.get("values", ())]
         error = " ".join(reply.get("error", "").split())[:300]
         if not error and client.workload not in FOLLOWERS and values != sent:

@@ -19,7 +19,9 @@ NAMELESS = ("redis-client",)
 """The libraries that tell servers no `lib-name`."""
 
 CODE = "clients-affected"
-WORKLOAD_WORDS = {"EVALSHA": "scripts", "SSUBSCRIBE": "sharded", "read from replicas": "replicas"}
+REMINDER = "see above"
+WORKLOAD_WORDS = {"EVALSHA": "scripts", "SSUBSCRIBE": "sharded"}
+"""The warning about reads from replicas is not here: it announces only errors during the run."""
 
 
 def why_not_offered(library, client, workload):
@@ -30,8 +32,8 @@ def why_not_offered(library, client, workload):
 
 
 def warnings_in(output):
-    """The messages of a run's warnings about clients. Their hints are left out: a cure announces no failure."""
-    return [line.strip() for line in output.splitlines() if CODE in line]
+    """The messages of a run's warnings about clients. Neither a hint nor the reminder after the run announces a failure."""
+    return [line.strip() for line in output.splitlines() if CODE in line and REMINDER not in line]
 
 
 def announces(warning, library, workload):

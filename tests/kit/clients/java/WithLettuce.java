@@ -14,7 +14,6 @@ import io.lettuce.core.masterreplica.MasterReplica;
 import io.lettuce.core.pubsub.RedisPubSubAdapter;
 import io.lettuce.core.pubsub.StatefulRedisPubSubConnection;
 import io.lettuce.core.resource.ClientResources;
-import java.time.Duration;
 import java.util.List;
 import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.TimeUnit;
@@ -36,7 +35,7 @@ class WithLettuce {
     if (given.client().equals("cluster")) {
       var client = RedisClusterClient.create(THREADS, places);
       if (request.production()) {
-        var refresh = ClusterTopologyRefreshOptions.builder().enablePeriodicRefresh(Duration.ofSeconds(5)).build();
+        var refresh = ClusterTopologyRefreshOptions.builder().enableAllAdaptiveRefreshTriggers().enablePeriodicRefresh().build();
         client.setOptions(ClusterClientOptions.builder().topologyRefreshOptions(refresh).build());
       }
       if (subscribes) return subscribe(client.connectPubSub(), request);
