@@ -76,8 +76,8 @@ def _sharded_subscribers(disruption: Disruption, usages: Mapping[Seat, Usage]) -
         "Some libraries then hear nothing more, and report no error"
     )
     hint = (
-        "subscribe again after each reconnect, and whenever the server sends sunsubscribe; or use SUBSCRIBE and "
-        "PUBLISH. Otherwise restart the subscribers after the run"
+        "subscribe again with a new client after each reconnect, and whenever the server sends sunsubscribe; or use "
+        "SUBSCRIBE and PUBLISH. Otherwise restart the subscribers after the run"
     )
     yield _warning("SSUBSCRIBE", message, hint)
 
