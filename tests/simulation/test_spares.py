@@ -232,6 +232,13 @@ def test_a_server_that_has_left_and_runs_again_is_stopped_only_if_the_run_can_ke
     assert not server.running
 
 
+def test_a_leaving_server_of_another_service_is_left_running_with_a_warning():
+    cluster, small = with_leaving_shard()
+    cluster[small.spares[0]].settings["pidfile"] = "/run/redis/redis-server.pid"
+    assert "spare-refuses-clients" in codes(proved(small, cluster))
+    assert [seat for seat in small.spares if cluster[seat].running] == [small.spares[0]]
+
+
 def test_a_spare_that_has_lost_its_data_directory_joins_again_once_a_client_has_asked_it():
     cluster, small = shrunk()
     spare = cluster[small.spares[0]]

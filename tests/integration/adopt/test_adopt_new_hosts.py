@@ -63,12 +63,9 @@ def test_a_host_with_two_servers_is_replaced_and_clients_keep_their_user(lab: La
     client = redis.RedisCluster(new.address, username="app", password="shop-word")
     assert client.mget_nonatomic([*keys]) == [*keys.values()]
     assert old[0].address not in {node.host for node in client.get_nodes()}
-    # Debian's service starts the stopped servers again. They are not ours to disable, or to stop over and over.
-    assert old[0].exec("systemctl show -p NRestarts --value redis-server@6379").stdout.strip() == "1"
-    again = made.shardwright("deploy", "cache", "--limit", "h4", timeout=900)
-    assert again.code == 0, again
-    assert "nothing was changed" in again.out
-    assert "[spare-refuses-clients]" in again.out
+    # After a SHUTDOWN, Debian's service would start them again, with the users of their old files.
+    assert old[0].exec("systemctl show -p NRestarts --value redis-server@6379").stdout.strip() == "0"
+    assert "[spare-refuses-clients]" in done.out
     for user, password in (("app", "shop-word"), ("default", WORD)):
         with pytest.raises(redis.exceptions.NoPermissionError):
             redis.Redis(new.address, username=user, password=password).flushall()

@@ -16,10 +16,10 @@ from tests.kit.loopback.clusters import Lab, assert_kept, assert_proved, fill, f
 from tests.kit.loopback.servers import Server
 from tests.kit.loopback.slot_moves import (
     SHORT,
+    assert_alone_and_empty,
     assert_empty_and_redirecting,
     assert_no_slot_is_open,
     assert_nothing_lost,
-    assert_stopped_and_empty,
     deploy_and_check,
     ends,
     formed,
@@ -114,6 +114,22 @@ def test_replicas_are_added_and_taken_away(tmp_path: Path, binary: Path) -> None
         assert_empty_and_redirecting(made, [made.ports.index(port) for port in gone])
 
 
+def test_a_leaving_replica_stops_and_keeps_no_keys_on_its_disk(tmp_path: Path) -> None:
+    """By the name of the pidfile, a run knows the servers that a deploy has started."""
+    with formed(tmp_path, 7, settings={"pidfile": str(tmp_path / "server.pid")}) as made:
+        fill(made)
+        number = next(n for n in FIRST if made[n].info("replication")["role"] == "slave")
+        replica = made.servers[number]
+        wait_for(made[number].dbsize)
+        made[number].save()
+        made.topology = wanted(made.servers, 3, leaving=(number,))
+        assert found(made.deploy(), "stay-forgotten")
+        assert replica.process is not None
+        assert replica.process.wait(10) == 0
+        replica.start()
+        assert_alone_and_empty(made, (number,))
+
+
 @pytest.mark.long
 @releases("redis-7.0")
 def test_a_leaving_host_is_emptied_and_stays_forgotten(tmp_path: Path, binary: Path) -> None:
@@ -125,7 +141,7 @@ def test_a_leaving_host_is_emptied_and_stays_forgotten(tmp_path: Path, binary: P
         assert report.healthy, report.findings
         assert found(report, "stay-forgotten")
         time.sleep(70)
-        assert_stopped_and_empty(made, (0, 1))
+        assert_alone_and_empty(made, (0, 1))
         rows = nodes_of(made[2])
         assert {r["port"] for r in rows.values()} == set(made.ports[2:])
         made.topology = wanted(made.servers[2:], 3)
@@ -144,7 +160,7 @@ def test_all_hosts_are_replaced_at_once(tmp_path: Path, binary: Path) -> None:
             made.topology = wanted(made.servers, 3, leaving=FIRST)
             made.deploy(allowed=("moves-most-slots",))
         assert not made.converge().changed
-        assert_stopped_and_empty(made, FIRST)
+        assert_alone_and_empty(made, FIRST)
         made.servers = made.servers[6:]
         made.topology = wanted(made.servers, 3)
         assert not made.converge().changed
@@ -325,7 +341,7 @@ def test_a_forgotten_host_that_comes_back_is_reported_and_removed(
         assert f"127.0.0.1:{made.ports[dead]}" in raised.value.message
         made.topology = wanted(made.servers, 3, leaving=(dead,), timeout=SHORT)
         deploy_and_check(made)
-        assert_stopped_and_empty(made, (dead,))
+        assert_alone_and_empty(made, (dead,))
 
 
 @releases("valkey-9.1", long=("redis-7.0", "redis-8.8"))

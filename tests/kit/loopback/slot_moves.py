@@ -162,12 +162,7 @@ def assert_empty_and_redirecting(made: Lab, indices: Collection[int]) -> None:
             made[n].get("any key")
 
 
-def assert_stopped_and_empty(made: Lab, indices: Collection[int]) -> None:
-    """Starts these servers again, to see what their files hold."""
+def assert_alone_and_empty(made: Lab, indices: Collection[int]) -> None:
     for n in indices:
-        process = made.servers[n].process
-        assert process is not None
-        assert process.wait(10) == 0
-        made.servers[n].start()
         assert len(nodes_of(made[n])) == 1
         assert made[n].dbsize() == 0

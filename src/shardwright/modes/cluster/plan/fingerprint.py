@@ -21,6 +21,8 @@ from shardwright.modes.cluster.topology import Topology
 
 Basis = Mapping[str, Any]
 """JSON values: ``wanted``, ``nodes`` by seat, ``strangers`` by identity, ``open_slots``, ``silent``."""
+_LEFT_OUT = frozenset({"pidfile"})
+"""Settings that plans of 0.6.0 do not have. With them, those plans would be stale."""
 
 
 def fingerprint(topology: Topology, state: ClusterState) -> str:
@@ -47,7 +49,9 @@ def basis(topology: Topology, state: ClusterState) -> Basis:
             "misplaced": sorted(node.misplaced),
             "holds_keys": bool(view.keys),
             "stray": sorted(view.stray),
-            "settings": {name: digest(value)[:12] for name, value in sorted(view.settings.items())},
+            "settings": {
+                name: digest(value)[:12] for name, value in sorted(view.settings.items()) if name not in _LEFT_OUT
+            },
         }
     return {
         "wanted": _wanted(topology),

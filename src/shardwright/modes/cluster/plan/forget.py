@@ -14,6 +14,7 @@ from collections.abc import Container
 
 from shardwright.model.plan import Forget, Phase, Shutdown, Until, steps_of
 from shardwright.model.seat import Seat
+from shardwright.modes.cluster.observation import NodeView
 from shardwright.modes.cluster.plan.refusals import is_gone
 from shardwright.modes.cluster.spares import silent_spare
 from shardwright.modes.cluster.state import ClusterState, StrangerState
@@ -50,13 +51,21 @@ def _servers_to_stop(topology: Topology, state: ClusterState, emptied: Container
     for seat in topology.spares:
         if seat.stays_as_spare or seat.redirects:
             continue
-        view = state.resting.get(seat)
-        is_empty = view is not None and not view.keys and not view.myself.slots
-        # Somebody else's service may start its server again. So that one is stopped only once, when it leaves.
+        view = state.nodes[seat].view if seat in emptied else state.resting.get(seat)
+        # Somebody else's service would start its server again, with the old passwords of its file.
+        if view is None or not (seat.shard or _has_our_service(view)):
+            continue
+        is_empty = not view.keys and not view.myself.slots
+        # Without its supervisor, a server may come back, too. So it is then stopped only once, when it leaves.
         stays_stopped = seat.leaving and seat in state.supervised
         if seat in emptied or (is_empty and (forgets or stays_stopped)):
             seats.append(seat)
     return seats
+
+
+def _has_our_service(view: NodeView) -> bool:
+    pidfile = view.settings.get("pidfile")
+    return pidfile is None or pidfile.endswith("/server.pid")
 
 
 def may_return(state: ClusterState, stranger: StrangerState) -> bool:

@@ -138,7 +138,7 @@ def _spares(topology: Topology, state: ClusterState) -> Iterator[Finding]:
         if node.leaving:
             message = f"{node.name} is leaving, but still answers as an empty cluster, so clients that know it may fail"
             hint = (
-                f"shardwright deploy {ENVIRONMENT}  stops it; if a service of your own runs it, stop and disable that"
+                f"if a service of your own runs it, stop and disable that; otherwise: shardwright deploy {ENVIRONMENT}"
             )
             yield Finding("spare-refuses-clients", Severity.WARNING, node.name, message, hint)
         elif node.stays_as_spare and view.has_refused_clients:

@@ -46,6 +46,7 @@ ALWAYS = (
     "busy-reply-threshold",
     "cluster-databases",
     "dir",
+    "pidfile",
     ON_EXIT,
     *FILE_DEFAULTS,
     ZONE,
@@ -55,7 +56,7 @@ ALWAYS = (
 
 They show whether a target has memory and databases for more slots, whether clients can connect, write and follow
 redirections, how long the servers refuse a forgotten node, whether a restore is unfinished, whether their data
-directories exist, whether they save when they stop, and how much they keep for replicas.
+directories exist, who runs them, whether they save when they stop, and how much they keep for replicas.
 """
 TIMEOUT = 5.0
 """Seconds that one node has for one look, including the connection."""

@@ -121,7 +121,7 @@ class PhaseSender:
         supervisor = self._means.supervisor
         failures = supervisor.stop(seats) if supervisor is not None else {}
         refusals = [Refusal(Shutdown(seat), why, perhaps_done=True) for seat, why in failures.items()]
-        # This reaches the servers that the supervisor does not run. If one refuses, the proof warns of it.
+        # This reaches the servers that the supervisor does not. If one refuses, the proof warns of it.
         for seat, why in shut_down(seats, self._means.transport).items():
             refusals.append(Refusal(Shutdown(seat), why, lost=True))
         return refusals
