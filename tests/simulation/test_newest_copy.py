@@ -122,6 +122,7 @@ def session_of(day: BadDay, command: Command, **options):
         steps=PhaseRecord(),
         progress=id,
         found=(),
+        newer_sets=set(),
     )
 
 
