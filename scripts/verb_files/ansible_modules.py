@@ -23,7 +23,11 @@ RETURNS = {
     "steps": ("The steps on the servers that were done.", "success", "list"),
     "done": ("The changes on hosts or in Kubernetes.", "success", "list"),
     "stdout_lines": ("The notes that the command line prints at the end, or with C(--dry).", "success", "list"),
-    "findings": ("What was verified, each with code, severity, subject and message.", "after a verification", "list"),
+    "findings": (
+        "What was verified or announced, each with code, severity, subject and message.",
+        "after a verification, and in check mode if the plan has warnings",
+        "list",
+    ),
     "missing": ("The members that are down, and behind.", "after a verification", "list"),
     "hazards": (
         "The hazards of the plan, each with code, subject and message.",

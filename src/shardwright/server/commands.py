@@ -184,6 +184,8 @@ return type(reply) == 'table' and reply or {ok = 'OK'}
 _BUILD_SHA = hashlib.sha1(_BUILD, usedforsecurity=False).hexdigest().encode()
 PREPARE_BUILDS: Command = load_script(_BUILD)
 """A server needs this once before `build_key`."""
+HAS_BUILDS: Command = ("SCRIPT", "EXISTS", _BUILD_SHA)
+"""Whether a server has got `PREPARE_BUILDS` since its start."""
 
 
 def build_key(key: bytes, expires: bytes, commands: bytes, old: Literal[b"keep", b"replace", b"extend"]) -> Command:

@@ -1,16 +1,36 @@
 """Previews and runs say what the connected clients will notice. What redis-py then sees is the judge."""
 
 import json
+import shutil
 from contextlib import ExitStack, closing
 
 import pytest
 import redis
+from tests.kit.engines.releases import both_engines, release_or_skip
 from tests.kit.projects.environments import CANARY, client
-from tests.kit.projects.local_cluster import claimed
+from tests.kit.projects.local_cluster import STANDALONE, claimed
+from tests.kit.waiting import wait_for
 
 pytestmark = [pytest.mark.engine, pytest.mark.timeout(600)]
 CODE = "clients-affected"
 CHANNELS = [f"channel-{number}" for number in range(12)]
+ONE_LOGIN = "password: {env: SHARDWRIGHT_PASSWORD}"
+TWO_LOGINS = "password: {env: NEXT_PASSWORD}, previous: {env: SHARDWRIGHT_PASSWORD}"
+SENTINELS = """\
+haproxy: {port_offset: 5}
+users: {metrics: {role: exporter, password: {file: metrics.secret}}}
+sentinel: {down_after: 5, failover_timeout: 5}
+"""
+
+
+@pytest.fixture
+def binary(request):
+    return release_or_skip(*request.param)
+
+
+def with_engine(spec, binary):
+    product = "valkey" if "valkey" in binary.name else "redis"
+    return spec.replace("engine: bundled", f"engine: {{product: {product}, program: {binary}}}")
 
 
 def run(local, verb, *options):
@@ -33,6 +53,11 @@ def subscribed(servers):
 def run_scripts(cluster, sha):
     for key in CHANNELS:
         cluster.evalsha(sha, 1, key)
+
+
+def fill(server):
+    for number in range(10_000):
+        server.set(number, "x" * 10_000)
 
 
 def test_a_growth_announces_what_its_clients_then_lose(tmp_path):
@@ -68,3 +93,73 @@ def test_a_growth_announces_what_its_clients_then_lose(tmp_path):
         assert output.index(message) < output.index("move slots")
     record = json.loads((local.directory / "reports/latest.json").read_text())
     assert [one["message"] for one in record["findings"] if one["code"] == CODE] == list(foreseen.values())
+
+
+@pytest.mark.long
+@both_engines
+def test_a_cluster_with_keys_but_without_clients_gets_no_warning(tmp_path, binary):
+    with claimed(tmp_path) as local:
+        local.ports = list(range(local.ports[0], local.ports[0] + 8))
+        local.write(with_engine(local.spec(), binary))
+        run(local, "deploy")
+        with closing(redis.RedisCluster("127.0.0.1", local.ports[0], password=CANARY)) as cluster:
+            cluster.mset_nonatomic({f"key-{number}": "value" for number in range(2_000)})
+        local.write(with_engine(local.spec("settings: {tcp-backlog: 100}"), binary).replace("shards: 3", "shards: 4"))
+        preview, result = run(local, "plan"), run(local, "deploy")
+    assert "move slots" in preview.out
+    assert "fail over" in preview.out
+    assert CODE not in preview.out + result.out + result.err
+
+
+@pytest.mark.long
+@pytest.mark.skipif(not shutil.which("haproxy"), reason="no haproxy here")
+@both_engines
+def test_sentinels_and_haproxy_are_no_clients_but_a_reader_on_a_replica_is(tmp_path, binary):
+    with claimed(tmp_path) as local, ExitStack() as stack:
+        ports = local.ports[:3]
+        (tmp_path / "metrics.secret").touch(0o600)
+        (tmp_path / "metrics.secret").write_text("of-the-proxies-4f1c9a7e20b3")
+        spec = STANDALONE.format(name=local.name, port=", ".join(map(str, ports))) + SENTINELS
+        spec = with_engine(spec.replace("standalone", "sentinel\nspread: none"), binary)
+        local.write(spec)
+        run(local, "deploy")
+        assert CODE not in run(local, "restart", "--dry").out
+
+        servers = {port: stack.enter_context(closing(client("127.0.0.1", port))) for port in ports}
+        replica = next(port for port, server in servers.items() if server.role()[0] == "slave")
+        for server in servers.values():
+            server.get("key")
+        kinds = {"read from replicas"} if "valkey" in binary.name else {"read from replicas", "unknown libraries"}
+
+        # The servers don't have the password of this spec yet.
+        local.write(spec.replace(ONE_LOGIN, TWO_LOGINS) + "settings: {tcp-backlog: 100}\n")
+        foreseen = warnings_of(run(local, "plan", "--json"))
+        assert set(foreseen) == kinds
+        assert "2 connections" in foreseen["read from replicas"]
+
+        local.write(spec)
+        result = run(local, "restart", f"here:{replica}")
+    assert f"1 connection on here:{replica}." in result.err
+    assert "unknown libraries" not in result.err
+
+
+@pytest.mark.long
+def test_a_crowded_server_is_not_asked_for_its_lists(tmp_path):
+    with claimed(tmp_path) as local, ExitStack() as stack:
+        port = local.ports[0]
+        local.write(STANDALONE.format(name=local.name, port=port) + "settings: {maxmemory: 32mb}\n")
+        run(local, "deploy")
+        server = stack.enter_context(closing(client("127.0.0.1", port)))
+        for number in range(700):
+            connection = redis.Connection(host="127.0.0.1", port=port, password=CANARY)
+            stack.callback(connection.disconnect)
+            connection.send_command("SSUBSCRIBE", *(f"{number}:{other}" for other in range(15)))
+        wait_for(lambda: server.info()["pubsubshard_channels"] == 10_500)
+        with pytest.raises(redis.exceptions.OutOfMemoryError):
+            fill(server)
+        server.config_resetstat()
+
+        output = run(local, "restart", "--dry", "--allow", "restarts-without-replica").out
+        assert "10,500 sharded channels" in output
+        assert "unknown libraries have up to 700 connections" in output
+        assert not {"cmdstat_client|list", "cmdstat_pubsub|shardchannels"} & set(server.info("commandstats"))

@@ -198,10 +198,14 @@ def test_the_shared_file_gets_only_settings_that_a_server_runs_with(pods: Pods) 
 def test_a_shard_comes_and_goes_and_its_volumes_stay(pods: Pods) -> None:
     four = ("engine:", "shards: 4\nengine:")
     pods.write(ZONES, four)
+    assert "clients-affected" not in pods.run("deploy", "--dry")[1]
+    for server in pods.clients():
+        server.evalsha(server.script_load("return 1"), 0)
     code, said = pods.run("deploy", "--dry")
     assert (code, "create StatefulSet cache-shard-4" in said) == (0, True), said
+    assert "3 calls of EVALSHA" in said
     with losing_no_write(pods):
-        deploy(pods, four)
+        assert deploy(pods, four).count("3 calls of EVALSHA") == 1
         assert (sizes(pods), unused(pods)) == ({(4, 8)}, [])
         deploy(pods)
     assert (sizes(pods), unused(pods)) == ({(3, 6)}, ["4-0", "4-1"])

@@ -53,13 +53,18 @@ def hosts(deployed: Deployment) -> list[LabHost]:
 def test_the_role_reboots_hosts_with_sentinels(deployed: Deployment, hosts: list[LabHost]) -> None:
     booted = boot_ids(hosts)
     deployed.write_everywhere("before")
+    with client(hosts[2].address, 6379) as primary:
+        primary.evalsha(primary.script_load("return 1"), 0)
     words = ("-e", f'{{"shardwright_run": "{COUNT}"}}')
     playbook = ROOT / "ansible_collections/shardwright/deploy/playbooks/reboot.yml"
     checked = deployed.play(*words, "--check", playbook=playbook)
     assert f"{hosts[2].name}: would fail over from {hosts[2].name}:6379" in checked.out, checked
+    assert checked.out.count("1 call of EVALSHA") == 1
     assert (rebooted(hosts, booted), sum(patches(hosts).values())) == (set(), 0)
     done = deployed.play(*words, playbook=playbook)
     assert is_proved(done), done
+    assert (done.out + done.err).count("1 call of EVALSHA") == 1
+    assert "unknown libraries" not in done.out + done.err
     assert (rebooted(hosts, booted), patches(hosts)) == (booted.keys(), dict.fromkeys(booted, 1))
     assert deployed.primary() in hosts[:2]
     assert [through_haproxy(host) for host in hosts] == ["before"] * 3

@@ -36,9 +36,9 @@ def line(cmd="get", *, library="", version="", flags="N", name="", age=60):
 class Servers:
     """A transport. `seat` has these clients, channels and fields of INFO; the others have none."""
 
-    def __init__(self, seat=PRIMARY, clients=(), channels=(), **fields):
+    def __init__(self, seat=PRIMARY, clients=(), channels=(), imported=False, **fields):
         self.seat, self.clients, self.channels, self.fields = seat, clients, channels, fields
-        self.commands = []
+        self.imported, self.commands = imported, []
 
     def ask(self, requests, *, timeout):
         return {seat: [self._reply(seat, command) for command in batch] for seat, batch in requests.items()}
@@ -49,6 +49,8 @@ class Servers:
             self.commands.append(command[0])
         if command[0] == "CLIENT":
             return clients if clients is REFUSED else "".join((line("client|list"), *clients)).encode()
+        if command[0] == "SCRIPT":
+            return [int(self.imported)]
         if command[0] == "PUBSUB":
             return channels
         info = {"role": "slave" if seat == REPLICA else "master", "used_memory": 1_000_000}
@@ -73,6 +75,7 @@ def using(library, version=""):
         (Servers(**SCRIPTS), [HAND_OVER], "EVALSHA", "310 calls of EVALSHA on h1:1"),
         (Servers(**SCRIPTS), [MOVE], "EVALSHA", "310 calls"),
         (Servers(**SCRIPTS), [restart(PRIMARY)], "EVALSHA", "310 calls"),
+        (Servers(clients=[line(library="ioredis")], imported=True, **SCRIPTS), [MOVE], "EVALSHA", "310 calls"),
         (Servers(cmdstat_evalsha_ro="calls=1"), [HAND_OVER], "EVALSHA", "1 call "),
         (Servers(channels=CHANNELS), [MOVE], "SSUBSCRIBE", "of 2 sharded channels"),
         (Servers(REPLICA, channels=CHANNELS), [MOVE], "SSUBSCRIBE", "of 2 sharded channels"),
@@ -105,6 +108,7 @@ def test_a_kind_of_client_gets_one_warning_with_its_number(servers, steps, kind,
     [
         (Servers(), [MOVE, HAND_OVER, restart(PRIMARY), restart(REPLICA)]),
         (Servers(**SCRIPTS), [restart(REPLICA)]),
+        (Servers(imported=True, **SCRIPTS), [HAND_OVER]),
         (Servers(OTHER, **SCRIPTS), [MOVE, HAND_OVER]),
         (Servers(REPLICA, **SCRIPTS), [restart(REPLICA)]),
         (Servers(channels=[b"foo"]), [MOVE, restart(REPLICA)]),
@@ -182,5 +186,5 @@ def test_later_plans_of_a_run_neither_read_again_nor_repeat_a_warning():
     announcements = Announcements(printed.append)
     for steps in ([restart(PRIMARY)], [MOVE, HAND_OVER], [HAND_OVER]):
         announcements.add(steps, SERVERS, RunContext(servers, None), sharded=True)
-    assert servers.commands == ["INFO", "CLIENT"]
+    assert servers.commands == ["INFO", "CLIENT", "SCRIPT"]
     assert [text.split()[0] for text in printed] == ["clients", "Jedis"]

@@ -96,8 +96,8 @@ stdout_lines:
   returned: success
   type: list
 findings:
-  description: What was verified, each with code, severity, subject and message.
-  returned: after a verification
+  description: What was verified or announced, each with code, severity, subject and message.
+  returned: after a verification, and in check mode if the plan has warnings
   type: list
 missing:
   description: The members that are down, and behind.

@@ -36,8 +36,8 @@ verdict:
   returned: when not in check mode
   type: str
 findings:
-  description: What was verified, each with code, severity, subject and message.
-  returned: after a verification
+  description: What was verified or announced, each with code, severity, subject and message.
+  returned: after a verification, and in check mode if the plan has warnings
   type: list
 report:
   description: Path of the report.

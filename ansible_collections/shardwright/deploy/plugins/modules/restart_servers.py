@@ -62,8 +62,8 @@ stdout_lines:
   returned: success
   type: list
 findings:
-  description: What was verified, each with code, severity, subject and message.
-  returned: after a verification
+  description: What was verified or announced, each with code, severity, subject and message.
+  returned: after a verification, and in check mode if the plan has warnings
   type: list
 report:
   description: Path of the report.

@@ -13,6 +13,7 @@ from shardwright.model.seat import Seat
 from shardwright.model.slots import slot_of
 from shardwright.model.wire import Command, Silence
 from shardwright.ports import Transport
+from shardwright.server.commands import HAS_BUILDS
 from shardwright.server.replies import parse_fields, text_of
 
 TIMEOUT = 3.0
@@ -32,6 +33,8 @@ def read_usage(servers: Collection[Seat], transport: Transport) -> dict[Seat, Us
         usages[seat] = Usage.of(info)
         if may_list_clients(info):
             questions.setdefault(seat, []).append(_CLIENTS)
+        if usages[seat].script_calls:
+            questions.setdefault(seat, []).append(HAS_BUILDS)
         if may_list_channels(info):
             questions.setdefault(seat, []).append(_CHANNELS)
 
@@ -45,4 +48,7 @@ def read_usage(servers: Collection[Seat], transport: Transport) -> dict[Seat, Us
         if isinstance(channels := replies.get(_CHANNELS), list):
             slots = tuple(slot_of(channel) for channel in channels if isinstance(channel, bytes))
             usages[seat] = replace(usages[seat], channel_slots=slots)
+        # An import runs our own script by its hash. Without a client, the calls are taken to be those.
+        if replies.get(HAS_BUILDS) == [1] and not usages[seat].drivers and not usages[seat].unlisted:
+            usages[seat] = replace(usages[seat], script_calls=0)
     return usages
