@@ -68,7 +68,9 @@ class Announcements:
             return []
         # Only the first look counts: a restart resets the statistics, and drives the clients away.
         if self._usages is None:
-            self._usages = read_usage(servers, _with_working_logins(servers, context))
+            is_preview = self.warn is None
+            transport = _with_working_logins(servers, context) if is_preview else context.transport
+            self._usages = read_usage(servers, transport)
         return client_warnings(disruption, self._usages, sharded=sharded)
 
 

@@ -55,11 +55,6 @@ def run_scripts(cluster, sha):
         cluster.evalsha(sha, 1, key)
 
 
-def fill(server):
-    for number in range(10_000):
-        server.set(number, "x" * 10_000)
-
-
 def test_a_growth_announces_what_its_clients_then_lose(tmp_path):
     with claimed(tmp_path) as local, ExitStack() as stack:
         local.ports = local.ports[:3]
@@ -79,7 +74,8 @@ def test_a_growth_announces_what_its_clients_then_lose(tmp_path):
         local.write(local.spec().replace("shards: 3\nreplicas: 1", "shards: 4\nreplicas: 0"))
         foreseen = warnings_of(run(local, "plan", "--json"))
         assert list(foreseen) == ["EVALSHA", "SSUBSCRIBE"]
-        result = run(local, "deploy")
+        result = local.run()  # pyinfra
+        assert result.proved, result
 
         lost = 12 - subscribed(servers)
         assert 1 < lost < 12
@@ -155,11 +151,19 @@ def test_a_crowded_server_is_not_asked_for_its_lists(tmp_path):
             stack.callback(connection.disconnect)
             connection.send_command("SSUBSCRIBE", *(f"{number}:{other}" for other in range(15)))
         wait_for(lambda: server.info()["pubsubshard_channels"] == 10_500)
-        with pytest.raises(redis.exceptions.OutOfMemoryError):
-            fill(server)
+        server.config_set("maxmemory", 0)
+        server.setrange("ballast", 33 << 20, "x")  # full even when the buffers of idle clients have shrunk
+        server.config_set("maxmemory", "32mb")
         server.config_resetstat()
 
         output = run(local, "restart", "--dry", "--allow", "restarts-without-replica").out
         assert "10,500 sharded channels" in output
         assert "unknown libraries have up to 700 connections" in output
         assert not {"cmdstat_client|list", "cmdstat_pubsub|shardchannels"} & set(server.info("commandstats"))
+
+        # A stop has no report, so its record has the warnings. Its result does not repeat them.
+        assert "10,500 sharded channels" in run(local, "stop", "--dry", "--allow", "stops-servers").out
+        result = run(local, "stop", "--allow", "stops-servers")
+    assert (result.out + result.err).count("10,500 sharded channels") == 1
+    record = json.loads((local.directory / "reports/latest.json").read_text())
+    assert any("10,500 sharded channels" in warning for warning in record["run"]["warnings"])
