@@ -433,6 +433,7 @@ def test_refusals_and_previews_change_nothing(source, into) -> None:
         f"would compare {url} with the servers",
         f"would catch up with {url}",
         f"would fence {url}",
+        f"would save the fence in the configuration files of {url}",
         "would remove the note of the import, once the data is safe",
     ]
     assert "is not fenced" in into.imports(url, "--lift-fence").ends()
