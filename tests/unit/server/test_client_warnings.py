@@ -7,6 +7,7 @@ from shardwright.members.run_context import RunContext
 from shardwright.model.endpoint import NodeId
 from shardwright.model.plan import Configure, Failover, Meet, Reset, Restart, Shutdown
 from shardwright.model.seat import Seat
+from shardwright.model.sentinel_steps import StopMonitoring
 from shardwright.model.slot_steps import MigrateSlots
 from shardwright.model.slots import SlotSet
 from shardwright.model.wire import ReplyError, Silence
@@ -188,3 +189,9 @@ def test_later_plans_of_a_run_neither_read_again_nor_repeat_a_warning():
         announcements.add(steps, SERVERS, RunContext(servers, None), sharded=True)
     assert servers.commands == ["INFO", "CLIENT", "SCRIPT"]
     assert [text.split()[0] for text in printed] == ["clients", "Jedis"]
+
+
+@pytest.mark.parametrize(("leaving", "kinds"), [(True, ["Lettuce with Sentinels"]), (False, [])])
+def test_lettuce_is_warned_of_a_sentinel_that_leaves(leaving, kinds):
+    step = StopMonitoring(Seat("h3:1/sentinel", "h3", leaving=leaving))
+    assert list(warnings(using("Lettuce", "7.9.0"), step, sharded=False)) == kinds

@@ -7,7 +7,7 @@ from collections.abc import Collection, Iterable
 from shardwright.model.frozen import frozen
 from shardwright.model.plan import Failover, ForceFullResync, Meet, Reset, Restart, Shutdown, Step
 from shardwright.model.seat import Seat
-from shardwright.model.sentinel_steps import Detach
+from shardwright.model.sentinel_steps import Detach, StopMonitoring
 from shardwright.model.slot_steps import MigrateSlots
 from shardwright.model.slots import SlotSet
 
@@ -24,6 +24,7 @@ class Disruption:
         slots: the slots that move.
         has_new_servers: whether servers join a cluster.
         stopped: the emptied servers that stop for good.
+        idle_sentinels: the Sentinels that stop watching the primary, but keep running on a leaving host.
     """
 
     restarted: frozenset[Seat] = frozenset()
@@ -33,15 +34,17 @@ class Disruption:
     slots: SlotSet = SlotSet()
     has_new_servers: bool = False
     stopped: frozenset[Seat] = frozenset()
+    idle_sentinels: frozenset[Seat] = frozenset()
 
     def __bool__(self) -> bool:
-        return bool(self.restarted or self.demoted or self.emptied or self.sources)
+        return bool(self.restarted or self.demoted or self.emptied or self.sources or self.idle_sentinels)
 
 
 def disruption_of(steps: Iterable[Step], servers: Collection[Seat]) -> Disruption:
     """The effects of these steps on `servers`. The restart of a Sentinel, for example, has none."""
     restarted, demoted, emptied, sources = set[Seat](), set[Seat](), set[Seat](), set[Seat]()
     slots, has_new_servers, stopped = SlotSet(), False, set[Seat]()
+    idle_sentinels = set[Seat]()
     for step in steps:
         match step:
             case Restart() if step.node in servers:
@@ -57,6 +60,8 @@ def disruption_of(steps: Iterable[Step], servers: Collection[Seat]) -> Disruptio
                 has_new_servers = True
             case Shutdown():
                 stopped.add(step.node)
+            case StopMonitoring() if step.node.leaving and not step.node.shard:
+                idle_sentinels.add(step.node)
     return Disruption(
         frozenset(restarted),
         frozenset(demoted),
@@ -65,4 +70,5 @@ def disruption_of(steps: Iterable[Step], servers: Collection[Seat]) -> Disruptio
         slots,
         has_new_servers,
         frozenset(stopped & emptied),
+        frozenset(idle_sentinels),
     )

@@ -14,12 +14,14 @@ _MAJOR = re.compile(r"\d{1,9}", re.ASCII)
 
 
 class Event(Enum):
-    """What happens to a cluster, as a library sees it."""
+    """What happens to a deployment, as a library sees it."""
 
     OTHER_SERVERS = auto()
     """Slots go to a server that a client may not know, or one that it knows stops."""
     NEW_OWNER = auto()
     """Slots get another primary."""
+    IDLE_SENTINEL = auto()
+    """A Sentinel keeps answering, but knows no primary."""
 
 
 @frozen
@@ -43,6 +45,13 @@ class Weakness:
     effect: str
     cure: str
     fixed_in: int | None = None
+
+    @property
+    def hint(self) -> str:
+        """The cure, and the way out without it. A restarted client would ask an idle Sentinel again."""
+        if self.event is Event.IDLE_SENTINEL:
+            return self.cure
+        return f"{self.cure}. Otherwise restart these clients after the run"
 
     def applies_to(self, driver: Driver) -> bool:
         """Whether this library has it. One that does not tell its version may."""
@@ -70,6 +79,14 @@ WEAKNESSES = (
         Event.NEW_OWNER,
         "A client that sends only pipelines never learns the new owners, and keeps getting MOVED",
         "give the cluster client a topologyRefreshPeriod, and send failed pipelines again",
+    ),
+    Weakness(
+        "Lettuce with Sentinels",
+        "Lettuce",
+        "lettuce",
+        Event.IDLE_SENTINEL,
+        "It asks only the first Sentinel that answers, so it can't connect if that is one of these",
+        "take the leaving Sentinels out of its addresses first, or stop them right after the run",
     ),
 )
 

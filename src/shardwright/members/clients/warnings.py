@@ -104,6 +104,8 @@ def _replica_readers(disruption: Disruption, usages: Mapping[Seat, Usage]) -> It
 
 def _known_libraries(disruption: Disruption, usages: Mapping[Seat, Usage], *, sharded: bool) -> Iterator[Finding]:
     events = _events(disruption) if sharded else {}
+    if disruption.idle_sentinels:
+        events[Event.IDLE_SENTINEL] = count(len(disruption.idle_sentinels), "Sentinel leaves", "Sentinels leave")
     drivers = _drivers(usages)
     for weakness in WEAKNESSES:
         connections = sum(number for driver, number in drivers.items() if weakness.applies_to(driver))
@@ -112,7 +114,7 @@ def _known_libraries(disruption: Disruption, usages: Mapping[Seat, Usage], *, sh
                 f"{weakness.title} has {count(connections, 'connection')}, and {events[weakness.event]}. "
                 f"{weakness.effect}"
             )
-            yield _warning(weakness.kind, message, f"{weakness.cure}. Otherwise restart these clients after the run")
+            yield _warning(weakness.kind, message, weakness.hint)
 
 
 def _unknown_libraries(disruption: Disruption, usages: Mapping[Seat, Usage], *, sharded: bool) -> Iterator[Finding]:
