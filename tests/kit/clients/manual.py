@@ -22,7 +22,7 @@ CLIENT_NAMES = {"cluster": "cluster", "Sentinels": "sentinel", "haproxy": "plain
 SILENCE = "no news on"
 
 
-def documented_failures():
+def documented_failures(with_rare=True):
     """For each operation, library, kind of client and workload: the texts of which its error has one."""
     text = section(
         (ROOT / "docs/start/clients.md").read_text(encoding="utf-8"), "What needs a restart of the application"
@@ -32,7 +32,10 @@ def documented_failures():
     for *cells, effect in rows[1:]:
         libraries, workloads, clients, operations = (cell.split(", ") for cell in cells)
         libraries = LIBRARIES if libraries == ["all"] else [LIBRARY_NAMES.get(name, name) for name in libraries]
-        errors = [SILENCE] if effect.startswith("silence") else re.findall("`(.+?)`", effect)
+        errors = [SILENCE] if "silence" in effect else re.findall("`(.+?)`", effect)
+        if effect.startswith(("rarely", "sometimes")) and not with_rare:
+            continue
+        workloads = WORKLOAD_NAMES if workloads == ["all"] else workloads
         for operation, library, client, workload in itertools.product(operations, libraries, clients, workloads):
             key = operation, library, CLIENT_NAMES[client], WORKLOAD_NAMES[workload]
             failures.setdefault(key, []).extend(errors)
@@ -48,6 +51,7 @@ def differences(verdict, operation):
         failed.add(subject)
         if failure.kind == "new" or not any(error in failure.error for error in documented.get(subject, ())):
             lines.append(f"{operation}: clients.md lacks: {failure}")
-    for subject in sorted((documented.keys() & verdict.judged) - failed):
+    certain = {key[1:] for key in documented_failures(with_rare=False) if key[0] == operation}
+    for subject in sorted((certain & verdict.judged) - failed):
         lines.append(f"{operation}: clients.md lists {subject}, which works")
     return lines

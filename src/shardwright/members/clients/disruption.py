@@ -25,6 +25,7 @@ class Disruption:
         has_new_servers: whether servers join a cluster.
         stopped: the emptied servers that stop for good.
         idle_sentinels: the Sentinels that stop watching the primary, but keep running on a leaving host.
+        reset: the emptied servers that forget their cluster.
     """
 
     restarted: frozenset[Seat] = frozenset()
@@ -35,6 +36,7 @@ class Disruption:
     has_new_servers: bool = False
     stopped: frozenset[Seat] = frozenset()
     idle_sentinels: frozenset[Seat] = frozenset()
+    reset: frozenset[Seat] = frozenset()
 
     def __bool__(self) -> bool:
         return bool(self.restarted or self.demoted or self.emptied or self.sources or self.idle_sentinels)
@@ -45,6 +47,7 @@ def disruption_of(steps: Iterable[Step], servers: Collection[Seat]) -> Disruptio
     restarted, demoted, emptied, sources = set[Seat](), set[Seat](), set[Seat](), set[Seat]()
     slots, has_new_servers, stopped = SlotSet(), False, set[Seat]()
     idle_sentinels = set[Seat]()
+    reset = set[Seat]()
     for step in steps:
         match step:
             case Restart() if step.node in servers:
@@ -54,7 +57,10 @@ def disruption_of(steps: Iterable[Step], servers: Collection[Seat]) -> Disruptio
             case MigrateSlots():
                 sources.add(step.node)
                 slots |= step.slots
-            case Reset() | Detach() | ForceFullResync():
+            case Reset():
+                emptied.add(step.node)
+                reset.add(step.node)
+            case Detach() | ForceFullResync():
                 emptied.add(step.node)
             case Meet():
                 has_new_servers = True
@@ -71,4 +77,5 @@ def disruption_of(steps: Iterable[Step], servers: Collection[Seat]) -> Disruptio
         has_new_servers,
         frozenset(stopped & emptied),
         frozenset(idle_sentinels),
+        frozenset(reset),
     )

@@ -22,11 +22,13 @@ class Event(Enum):
     """Slots get another primary."""
     IDLE_SENTINEL = auto()
     """A Sentinel keeps answering, but knows no primary."""
+    RESET = auto()
+    """A server that clients know reports a cluster without slots, for a moment."""
 
 
 @frozen
 class Weakness:
-    """A failure that lasts until the application is restarted.
+    """A failure that outlasts the run, unless the application is restarted.
 
     Attributes:
         kind: the subject of its warning.
@@ -87,6 +89,14 @@ WEAKNESSES = (
         Event.IDLE_SENTINEL,
         "It asks only the first Sentinel that answers, so it can't connect if that is one of these",
         "take the leaving Sentinels out of its addresses first, or stop them right after the run",
+    ),
+    Weakness(
+        "go-redis",
+        "go-redis",
+        "go-redis",
+        Event.RESET,
+        "A client that reads the topology there at that moment fails with 'cluster has no nodes' for up to a minute",
+        "set ClusterStateReloadInterval to a few seconds",
     ),
 )
 

@@ -106,6 +106,8 @@ def _known_libraries(disruption: Disruption, usages: Mapping[Seat, Usage], *, sh
     events = _events(disruption) if sharded else {}
     if disruption.idle_sentinels:
         events[Event.IDLE_SENTINEL] = count(len(disruption.idle_sentinels), "Sentinel leaves", "Sentinels leave")
+    if disruption.reset:
+        events[Event.RESET] = count(len(disruption.reset), "server is reset", "servers are reset")
     drivers = _drivers(usages)
     for weakness in WEAKNESSES:
         connections = sum(number for driver, number in drivers.items() if weakness.applies_to(driver))

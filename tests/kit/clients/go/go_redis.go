@@ -7,7 +7,7 @@ import (
 	"github.com/redis/go-redis/v9"
 )
 
-func connectGoRedis(given connection, replica bool) redis.UniversalClient {
+func connectGoRedis(given connection, replica, production bool) redis.UniversalClient {
 	switch given.Client {
 	case "plain":
 		return redis.NewClient(&redis.Options{
@@ -21,14 +21,18 @@ func connectGoRedis(given connection, replica bool) redis.UniversalClient {
 			TLSConfig: given.tlsConfig(), ReplicaOnly: replica,
 		})
 	}
-	return redis.NewClusterClient(&redis.ClusterOptions{
+	options := &redis.ClusterOptions{
 		Addrs: given.addresses(), Username: given.User, Password: given.Password,
 		TLSConfig: given.tlsConfig(), ReadOnly: replica,
-	})
+	}
+	if production {
+		options.ClusterStateReloadInterval = 5 * time.Second
+	}
+	return redis.NewClusterClient(options)
 }
 
 func startGoRedis(asked request) (call, func()) {
-	client := connectGoRedis(asked.Given, asked.Workload == "replicas")
+	client := connectGoRedis(asked.Given, asked.Workload == "replicas", asked.Production)
 	return goRedisCall(client, asked), func() { check(client.Close()) }
 }
 
