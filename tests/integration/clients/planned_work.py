@@ -12,7 +12,7 @@ from tests.kit.projects.local_sentinels import Deployment
 
 OLD_ENGINE = ("valkey", "8.1")
 TLS_OFFSET = 10
-HAPROXY = "haproxy: {port_offset: 5}\nusers: {metrics: {role: exporter, password: {env: NEXT_PASSWORD}}}\n"
+HAPROXY = "haproxy: {port_offset: 5}\nusers: {metrics: {role: exporter, password: {file: metrics}}}\n"
 
 
 class Project:
@@ -151,5 +151,7 @@ def sentinels(directory):
     with block(10) as ports, ExitStack() as stack:
         local = Deployment(directory, ports[:3])
         stack.callback(local.end)
+        (directory / "metrics").touch(0o600)
+        (directory / "metrics").write_text(f"{CANARY} of metrics", encoding="utf-8")
         local.write(local.spec(f"replicas: 2\n{HAPROXY}", down_after=10).replace(", failover_timeout: 5", ""))
         yield Sentinels(local, local.ports)
