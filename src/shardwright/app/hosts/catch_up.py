@@ -1,4 +1,4 @@
-"""Lets a deploy catch up a host that was down while passwords, users or the CA changed.
+"""Lets a deploy catch up a host that was down while passwords, users or the CA changed, and reset a clone.
 
 The usual stages do that as long as `cluster.yml` names what the host has. This module is for what has left the file.
 Members that let us in lose those passwords live. The others are stopped, and then start with their new files like any
@@ -39,6 +39,11 @@ class Retirement:
     commands: tuple[Command, ...]
 
 
+def reset_clones(hosts: RunHosts) -> None:
+    """Make each `HostInspection.clone` a new host. The inspection has asked for the consent."""
+    hosts.change("Reset clones", lambda host: host.clone.reset if host.clone else ())
+
+
 def stop_locked_out(hosts: RunHosts) -> None:
     """Stop `HostInspection.locked_out`, host after host: a primary among them hands over first."""
     for host in hosts.included:
@@ -52,8 +57,10 @@ def _stop(host: HostInspection) -> Sequence[Change]:
     return (stop_change(host.blueprint_and_state[0], host.locked_out),)
 
 
-def restart_lines(host: HostInspection) -> list[str]:
-    """What `stop_locked_out` leads to on this host, in words."""
+def catch_up_lines(host: HostInspection) -> list[str]:
+    """What `reset_clones` and `stop_locked_out` lead to on this host, in words."""
+    if host.clone is not None:
+        return [change.text for change in host.clone.reset]
     names = ", ".join(instance.name for instance in host.locked_out)
     return [f"restart {names} with the current passwords and certificates"] if names else []
 
@@ -64,7 +71,7 @@ def announced(hosts: RunHosts, places: Sequence[PlaceForecast]) -> list[PlaceFor
     hosts.session.stopping = frozenset(one.spoken_to for host in hosts.included for one in host.locked_out)
     forecasts = []
     for host, place in zip(hosts.included, places, strict=True):
-        lines = [*restart_lines(host), *(str(step) for step in steps if step.node.host == host.spec.name)]
+        lines = [*catch_up_lines(host), *(str(step) for step in steps if step.node.host == host.spec.name)]
         running = () if host.locked_out else place.running
         forecasts.append(replace(place, changes=(*lines, *place.changes), running=running))
     return forecasts

@@ -9,6 +9,7 @@ from __future__ import annotations
 from collections.abc import Collection, Sequence
 
 from shardwright.app.hosts import check_passwords, nodes_conf_copies
+from shardwright.app.hosts.clones import look_as_reset
 from shardwright.app.hosts.locked_out import locked_out_instances
 from shardwright.app.session import Session
 from shardwright.errors import ShardwrightError
@@ -45,6 +46,7 @@ def inspect_host(
     inspection.starts_empty = needs_consent and HazardKind.STARTS_EMPTY in (*session.request.allow, *allowed)
     access.look(inspection)
     if needs_consent:
+        look_as_reset(session, access, inspection)
         access.ask_repository(inspection)
     errors = access.refusals(inspection)
     if errors and not (needs_consent and all(map(is_about_an_edit, errors))):

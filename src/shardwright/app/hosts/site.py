@@ -264,6 +264,7 @@ class HostSite(RunHosts):
 
     def catch_up(self) -> None:
         """See `Site.catch_up`."""
+        catch_up.reset_clones(self)
         catch_up.stop_locked_out(self)
         catch_up.retire_missed(self)
 
@@ -490,7 +491,9 @@ class HostSite(RunHosts):
             changes = stage_changes(host, stage, stages, settled=settled)
             return changes if settled else self.pending.hold_back(host, changes)
 
-        if Stage.FILES in stages:  # a play may lack the task that calls `catch_up`
+        # A play may lack the task that calls `catch_up`.
+        catch_up.reset_clones(self)
+        if Stage.FILES in stages:
             catch_up.stop_locked_out(self)
         for stage in Stage:
             if stage not in stages:

@@ -13,7 +13,7 @@ from typing import Any
 
 from shardwright.app.deploy.in_parts import hosts_of
 from shardwright.app.front_end import FrontEnd
-from shardwright.app.hosts.catch_up import restart_lines
+from shardwright.app.hosts.catch_up import catch_up_lines
 from shardwright.app.hosts.configure_host import stage_changes
 from shardwright.app.hosts.site import HostSite
 from shardwright.app.open_session import open_session
@@ -67,7 +67,7 @@ def look(
     blueprint, state = inspection.blueprint_and_state
     wanted, starts = inspection.wanted(), restarts.start_states(blueprint, state)
     changes = {stage: [change.text for change in wanted.of(stage)] for stage in Stage}
-    changes[Stage.SERVICES] += restart_lines(inspection)
+    changes[Stage.SERVICES] += catch_up_lines(inspection)
     return {
         "changed": False,
         "host": host.name,

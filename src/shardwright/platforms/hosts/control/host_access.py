@@ -28,6 +28,7 @@ from shardwright.platforms.hosts.control.prove_firewall import origin_of
 from shardwright.platforms.hosts.firewall import refusals as firewall
 from shardwright.platforms.hosts.script_errors import change_error, host_error, subject
 from shardwright.platforms.hosts.state import host_questions, preflight
+from shardwright.platforms.hosts.state.clones import clone_hazard
 from shardwright.platforms.hosts.state.data_directories import data_on_nfs, foreign_data, lost_marks, moved_data
 from shardwright.platforms.hosts.state.host_findings import HostSummary
 from shardwright.platforms.hosts.state.host_warnings import host_warnings
@@ -48,6 +49,14 @@ _RENDERING = threading.Lock()
 """Without it, the thread of each host would load the templates, the directives and the bundle for itself."""
 
 
+@frozen
+class Clone:
+    """The name of the host whose copy a host is, and the changes that make it a new member."""
+
+    original: str
+    reset: tuple[Change, ...]
+
+
 @dataclass
 class HostInspection:
     """One host in this run.
@@ -66,6 +75,7 @@ class HostInspection:
         clock: the host's clock minus ours and the possible error, in seconds.
         starts_empty: whether the run has that consent for this host.
         locked_out: the instances that must stop before the host can catch up with new passwords or CAs.
+        clone: if the host is one. Until its reset, `state` is the one that it will have then.
     """
 
     spec: HostSpec
@@ -81,6 +91,7 @@ class HostInspection:
     clock: tuple[float, float] = (0.0, 0.0)
     starts_empty: bool = False
     locked_out: tuple[Instance, ...] = ()
+    clone: Clone | None = None
     _wanted: dict[bool, HostChanges] = field(default_factory=dict, repr=False)
 
     @property
@@ -204,7 +215,9 @@ class HostAccess:
         seen, who = inspection.blueprint_and_state, subject(inspection.spec)
         data = (*foreign_data(*seen, inspection.given_up), *moved_data(*seen), *data_on_nfs(*seen))
         takeovers = (*takeover.hazards(self.spec, *seen), *takeover.absent_hazards(*seen, allowed))
+        clones = [clone_hazard(inspection.spec.name, inspection.clone.original)] if inspection.clone else []
         found = (
+            missing_consent(clones, allowed, f"{who}: adding it"),
             missing_consent(takeovers, allowed, f"{who}: taking over its servers"),
             missing_consent(data, allowed, f"{who}: starting its servers"),
             missing_consent(tuple(interrupted_proxies(*seen)), allowed, f"{who}: changing its proxies"),
@@ -275,6 +288,7 @@ class HostAccess:
         blueprint = self.blueprints.fitting(inspection.spec, state)
         if error := unseen_error(inspection.spec, blueprint, state, self.needed_parts):
             raise error
+        inspection.clone = None
         inspection.keep(blueprint, with_earlier_offer(blueprint, state, inspection.state))
 
 

@@ -152,3 +152,32 @@ detach() { # <mount point>: even if it is a shell's working directory
   said=$(timeout 60 umount -l "$1" 2>&1) ||
     refuse mount-failed "umount $1: ${said:-no answer within 60 s}" "try on the host: umount -fl $1"
 }
+
+require_own_disks() { # <data directory>...: the original of a clone may work in a shared or bound directory
+  for directory in "$@"; do
+    [ -d "$directory" ] || continue
+    awk -v dir="$(cd "$directory" && pwd -P)" '
+      { point = $5 == "/" ? "" : $5 }
+      index(dir "/", point "/") == 1 && length(point) >= longest {
+        longest = length(point); is_part = point != "" && $4 != "/"; sub(/.* - /, ""); type = $1
+      }
+      END { exit !(type == "btrfs" || (type ~ /^(ext[234]|xfs|zfs|f2fs|overlay|tmpfs)$/ && !is_part)) }' /proc/self/mountinfo && continue
+    refuse data-dir-of-another "$directory is on a file system that other hosts may share, so it was not reset" \
+      "give this host an empty directory of its own there, and delete the files <port>.* beside its configurations"
+  done
+}
+
+shelve_copy() { # <the servers' user, or nothing> <data directory> <the mark of the original>: the mark goes last
+  owner=$1
+  shift
+  # shellcheck disable=SC2016  # expanded by the inner shell
+  set -- sh -c 'cd "$1" 2>/dev/null && [ "$(head -n 1 .shardwright-node 2>/dev/null)" = "$2" ] || exit 0
+    shelf=cloned-$(date -u +%Y%m%dT%H%M%SZ)
+    mkdir -p "$shelf" || exit 1
+    for entry in * .[!.]*; do
+      case $entry in cloned-* | lost+found | .shardwright-node) continue ;; esac
+      [ ! -e "$entry" ] || mv -- "$entry" "$shelf/" || exit 1
+    done
+    sync -d . && mv .shardwright-node "$shelf/" && sync -d .' sh "$@"
+  if [ -n "$owner" ]; then as_account "$owner" "$@"; else "$@"; fi
+}

@@ -157,7 +157,8 @@ def marked_for_others(
                 f"{who}: {instance.data} is marked '{found}', wanted '{wanted}'",
                 hint="mount the right file system there, or put name, host and port back in cluster.yml; each server "
                 "needs a directory of its own. To rename a host, deploy with its old name first, and give that name to no "
-                "other host in the same deploy",
+                "other host in the same deploy. To add a clone, stop its servers, and start those of its original; its "
+                "data must not be on NFS",
             )
 
 
