@@ -20,6 +20,7 @@ ALL = {(library, workload) for library in LIBRARIES for workload in WORKLOADS}
         ("[clients-affected] unknown libraries have 2 connections", ["redis-client"], WORKLOADS),
         ("[clients-affected] clients read from replicas that restart", [], []),
         ("[clients-affected] see above, or the report: EVALSHA, Lettuce 6", [], []),
+        ("[clients-affected] 2 pods end. Clients that are idle during the run can wait", [], []),
         ("[monitor-attached] EVALSHA", [], []),
     ],
 )

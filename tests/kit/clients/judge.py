@@ -176,7 +176,8 @@ class Judge:
             clients.append(self._with_new_name(Client(library, given | {"servers": servers}, workload, "new")))
         excuses = {}
         for client in clients:
-            excuses[client] = next((one for one in warnings if announces(one, client.library, client.workload)), "")
+            subject = client.library, client.workload, client.kind
+            excuses[client] = next((one for one in warnings if announces(one, *subject)), "")
         awaited = [client for client in clients if wait_for_announced or not excuses[client]]
         self._await(clients, awaited, LIMIT)
 

@@ -36,8 +36,10 @@ def warnings_in(output):
     return [line.strip() for line in output.splitlines() if CODE in line and REMINDER not in line]
 
 
-def announces(warning, library, workload):
-    """Whether this warning says that the workload of the library may fail."""
+def announces(warning, library, workload, kind="busy"):
+    """Whether this warning says that the workload of the library may fail, in a client of this kind."""
+    if "idle during the run" in warning:
+        return kind == "idle"
     named = [name for words, name in WORKLOAD_WORDS.items() if words in warning]
     if named:
         return workload in named

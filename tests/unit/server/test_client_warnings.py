@@ -196,3 +196,11 @@ def test_later_plans_of_a_run_neither_read_again_nor_repeat_a_warning():
 def test_lettuce_is_warned_of_a_sentinel_that_leaves(leaving, kinds):
     step = StopMonitoring(Seat("h3:1/sentinel", "h3", leaving=leaving))
     assert list(warnings(using("Lettuce", "7.9.0"), step, sharded=False)) == kinds
+
+
+@pytest.mark.parametrize(("shard", "kinds"), [("shard-4", ["idle clients"]), ("", [])], ids=["pod", "host"])
+def test_idle_clients_are_warned_where_an_address_falls_silent(shard, kinds):
+    leaving = Seat("leaving", "h4", shard=shard)
+    steps = Reset(leaving, 0), Shutdown(leaving)
+    assert list(warnings(using("redis-py"), *steps)) == kinds
+    assert not warnings(Servers(), *steps)

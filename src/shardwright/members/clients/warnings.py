@@ -27,6 +27,7 @@ def client_warnings(disruption: Disruption, usages: Mapping[Seat, Usage], *, sha
         *_scripts(disruption, usages),
         *_sharded_subscribers(disruption, usages),
         *_replica_readers(disruption, usages),
+        *_idle_clients(disruption, usages),
         *_known_libraries(disruption, usages, sharded=sharded),
         *_unknown_libraries(disruption, usages, sharded=sharded),
     ]
@@ -100,6 +101,20 @@ def _replica_readers(disruption: Disruption, usages: Mapping[Seat, Usage]) -> It
     )
     hint = "repeat a failed read on the primary, and read there whatever must be current"
     yield _warning("read from replicas", message, hint)
+
+
+def _idle_clients(disruption: Disruption, usages: Mapping[Seat, Usage]) -> Iterator[Finding]:
+    # A host refuses connections to a stopped server. The address of a deleted Service does not answer at all.
+    pods = [seat for seat in disruption.stopped if seat.shard]
+    connections = sum(_drivers(usages).values()) + sum(usage.unlisted for usage in usages.values())
+    if not pods or not connections:
+        return
+    message = (
+        f"{count(len(pods), 'pod ends', 'pods end')} for good, and nothing answers there any more. Clients that are "
+        f"idle during the run (up to {count(connections, 'connection')}) can wait there for a minute or more"
+    )
+    hint = "keep them busy during the run, so that they are redirected. Otherwise restart them after the run"
+    yield _warning("idle clients", message, hint)
 
 
 def _known_libraries(disruption: Disruption, usages: Mapping[Seat, Usage], *, sharded: bool) -> Iterator[Finding]:
