@@ -6,22 +6,15 @@ import pytest
 import redis
 from tests.docs.pages import blocks
 from tests.kit.clients.judge import judging
-from tests.kit.hosts.lab_sentinels import Deployment, is_proved
+from tests.kit.hosts.lab_sentinels import Deployment, is_proved, row
 from tests.kit.hosts.own_project import INVENTORY, Project
 from tests.kit.hosts.reboots import boot_ids, rebooted
-from tests.kit.projects.environments import CANARY, ROOT, Environment, client
+from tests.kit.projects.environments import CANARY, ROOT, client
 
 pytestmark = [pytest.mark.lab, pytest.mark.long, pytest.mark.timeout(1800)]
 
-FOUR_HOSTS = """\
-name: trial
-engine: bundled
-shards: {shards}
-replicas: 1
-ssh: {{user: deploy, key: {key}, known_hosts: {known_hosts}}}
-security: {{password: {{env: SHARDWRIGHT_PASSWORD}}}}
-hosts:
-"""
+VALKEY = '{product: valkey, version: "8.0", suite: bookworm-backports}'
+"""Servers with this version learn the names of libraries, and Debian has haproxy beside it."""
 KEYS = {f"key-{number}": str(number) for number in range(1000)}
 
 
@@ -81,32 +74,26 @@ def test_the_readmes_project_grows_restarts_and_shrinks(lab, tmp_path):
         assert cluster.mget_nonatomic(list(KEYS)) == list(KEYS.values())
 
 
-def test_a_host_leaves_a_cluster(lab, tmp_path):
-    *staying, leaving = hosts = lab.fresh(4)
-
-    def spec(shards, last=""):
-        text = FOUR_HOSTS.format(shards=shards, key=leaving.ssh_key, known_hosts=leaving.known_hosts)
-        for host in hosts:
-            more = last if host is leaving else ""
-            text += f"  - {{name: {host.name}, address: {host.address}, instances: 2{more}}}\n"
-        return text
-
-    project = Environment(tmp_path, spec(4))
-    assert project.run(timeout=600).proved
+def test_a_host_leaves_the_sentinels(lab, tmp_path):
+    leaving, *staying, new = lab.fresh(4)  # the first and the last share a zone
+    # The judge uses the haproxy of the first host in the spec.
+    project = Deployment(tmp_path, [*staying, leaving], VALKEY)
+    assert is_proved(first := project.run(timeout=600)), first
+    assert leaving.address in project.replicas()
+    spec = (tmp_path / "cluster.yml").read_text()
     with judging(project.shardwright("connect", ".", "--json", "--password").out) as judge:
-        project.write(spec(3, ", leaving: true"))
+        project.write(spec.replace(row(leaving), f"{row(leaving, ', leaving: true')}\n{row(new)}"))
         verdict = judge.run(
-            lambda: output_of(project.run(timeout=600)),
-            first_addresses=lambda: [(leaving.address, 6379), (leaving.address, 6380)],
+            lambda: output_of(project.run(timeout=600)), first_addresses=lambda: [(leaving.address, 26379)]
         )
+    assert new.address in project.replicas()
+    assert leaving.address not in project.replicas()
     assert not verdict.unannounced, verdict
-    nodes = client(staying[0].address, 6379).cluster("NODES")
-    assert {address.split(":")[0] for address in nodes} == {host.address for host in staying}
 
 
 def test_hosts_with_sentinels_and_haproxy_reboot(lab, tmp_path):
     hosts = lab.fresh(3)
-    project = Deployment(tmp_path, hosts, '{product: valkey, version: "8.0", suite: bookworm-backports}')
+    project = Deployment(tmp_path, hosts, VALKEY)
     assert is_proved(first := project.run(timeout=600)), first
     booted = boot_ids(hosts)
     with judging(project.shardwright("connect", ".", "--json", "--password").out) as judge:

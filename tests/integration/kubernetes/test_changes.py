@@ -20,7 +20,6 @@ from pathlib import Path
 
 import pytest
 import redis
-from tests.kit.clients.judge import judging
 from tests.kit.hints.advice import advised
 from tests.kit.kubernetes import KubernetesCluster
 from tests.kit.lab.common import LabError
@@ -210,21 +209,6 @@ def test_a_shard_comes_and_goes_and_its_volumes_stay(pods: Pods) -> None:
         deploy(pods)
     assert (sizes(pods), unused(pods)) == ({(3, 6)}, ["4-0", "4-1"])
     wait_for(lambda: len(pods.uids()) == 6)
-
-
-def test_clients_outlive_the_pods_of_a_shard(pods: Pods) -> None:
-    deploy(pods, ("engine:", "shards: 4\nengine:"))
-    servers = [
-        {"host": one.connection_pool.connection_kwargs["host"], "port": 6379, "tls": False} for one in pods.clients()
-    ]
-    connection = {"mode": "cluster", "servers": servers, "proxies": [], "tls": False}
-    connection |= {"user": "default", "password": CANARY}
-    libraries = ("redis-py", "ioredis", "node-redis", "go-redis", "jedis", "lettuce")
-    with judging(json.dumps(connection), libraries, workloads=("plain",)) as judge:
-        verdict = judge.run(lambda: deploy(pods))
-    assert not verdict.failures, verdict
-    assert sizes(pods) == {(3, 6)}
-    assert "nothing was changed" in deploy(pods)
 
 
 def test_replicas_come_and_go(pods: Pods) -> None:

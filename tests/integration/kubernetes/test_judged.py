@@ -34,6 +34,7 @@ def test_a_cluster_in_pods_shrinks_and_restarts(pods):
         shrink = judge.run(lambda: run(pods, "deploy"))
         assert len(pods.uids()) == 6
         assert not shrink.unannounced, shrink
+        assert "nothing was changed" in run(pods, "deploy")
 
         before = pods.uids()
         restart = judge.run(lambda: run(pods, "restart"))
