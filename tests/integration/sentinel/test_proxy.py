@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 import signal
+import socket
 import subprocess
 import time
 from collections.abc import Iterator
@@ -120,6 +121,19 @@ class TestOneProxy:
                 reached.append(proxy.leads_to())
             assert client.client_id() == before
         assert {*reached} == {proxy.machine.primary()}
+
+    def test_a_worker_that_is_stopping_does_not_deny_the_primary(self, proxy: Proxy) -> None:
+        """It may get a check of the next worker. After a 503 for the primary, the earlier workers lose their clients."""
+        proxy.reload()
+        port = wait_for(proxy.leads_to)
+        with socket.socket(socket.AF_UNIX) as check:
+            check.settimeout(30)
+            check.connect(str(proxy.script.with_name("named.sock")))
+            check.sendall(f"GET /here:{port} HTTP/1.0\r\n".encode())
+            proxy.reload()
+            wait_for(proxy.leads_to)
+            check.sendall(b"\r\n")
+            assert check.recv(100).split()[1] in (b"200", b"425")
 
     def test_clients_from_before_a_reload_leave_a_frozen_primary_too(self, proxy: Proxy) -> None:
         old = proxy.machine.primary()
