@@ -160,7 +160,7 @@ class Supervisor(Protocol):
         ...
 
     def stop(self, nodes: Collection[Seat]) -> Mapping[Seat, str]:
-        """Keep these emptied servers from starting again, and stop them. Leaves out those that it has not seen running.
+        """Stop these emptied servers or released Sentinels for good. Leaves out those that it has not seen running.
 
         Returns:
             The servers for which that failed, with the reason. The others may still be ending.

@@ -230,12 +230,12 @@ class Reset:
 
 @frozen
 class Shutdown:
-    """Stop `node`, which is empty and has left its cluster. Nothing of ours starts it again while it is leaving."""
+    """Stop `node`, an emptied server or a released Sentinel. Nothing of ours starts it again while it is leaving."""
 
     node: Seat
 
     def __str__(self) -> str:
-        return f"stop {self.node}, which is empty"
+        return f"stop {self.node}, which holds no data"
 
 
 @frozen

@@ -21,6 +21,7 @@ ALL = {(library, workload) for library in LIBRARIES for workload in WORKLOADS}
         ("[clients-affected] clients read from replicas that restart", [], []),
         ("[clients-affected] see above, or the report: EVALSHA, Lettuce 6", [], []),
         ("[clients-affected] 2 pods end. Clients that are idle during the run can wait", [], []),
+        ("[clients-affected] node-redis fails with no replicas available", ["node-redis"], ["replicas"]),
         ("[monitor-attached] EVALSHA", [], []),
     ],
 )

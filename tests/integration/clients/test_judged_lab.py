@@ -6,10 +6,11 @@ import pytest
 import redis
 from tests.docs.pages import blocks
 from tests.kit.clients.judge import judging
-from tests.kit.hosts.lab_sentinels import Deployment, is_proved, row
-from tests.kit.hosts.own_project import INVENTORY, Project
+from tests.kit.hosts.lab_sentinels import SENTINEL, Deployment, is_proved, row
+from tests.kit.hosts.own_project import INVENTORY, SPEC, Project
 from tests.kit.hosts.reboots import boot_ids, rebooted
 from tests.kit.projects.environments import CANARY, ROOT, client
+from tests.kit.waiting import wait_for
 
 pytestmark = [pytest.mark.lab, pytest.mark.long, pytest.mark.timeout(1800)]
 
@@ -23,12 +24,21 @@ def output_of(result):
     return result.out + result.err
 
 
+def connection_of(project):
+    """A project fails any command that prints its password."""
+    return json.dumps(json.loads(project.type("shardwright connect cache.yml --json").out) | {"password": CANARY})
+
+
 def cluster_at(host):
     return redis.RedisCluster(host.address, 6379, password=CANARY, decode_responses=True)
 
 
 def shards_of(host):
     return int(client(host.address, 6379).cluster("INFO")["cluster_size"])
+
+
+def runs_sentinel(host):
+    return host.exec(["systemctl", "is-active", SENTINEL], check=False).returncode == 0
 
 
 def run_ids(hosts):
@@ -53,9 +63,8 @@ def test_the_readmes_project_grows_restarts_and_shrinks(lab, tmp_path):
     deploy()
     with cluster_at(project.cache[0]) as cluster:
         cluster.mset_nonatomic(KEYS)
-    connection = json.loads(project.type("shardwright connect cache.yml --json").out) | {"password": CANARY}
 
-    with judging(json.dumps(connection)) as judge:
+    with judging(connection_of(project)) as judge:
         project.write("inventory.py", INVENTORY.replace('"shardwright_instances": 2', '"shardwright_instances": 3'))
         growth = judge.run(lambda: deploy("shards: 4"))
         assert shards_of(project.cache[0]) == 4
@@ -74,6 +83,24 @@ def test_the_readmes_project_grows_restarts_and_shrinks(lab, tmp_path):
         assert cluster.mget_nonatomic(list(KEYS)) == list(KEYS.values())
 
 
+def test_a_cluster_spreads_its_primaries_again(lab, tmp_path):
+    project = Project(tmp_path, lab)
+    project.write("cache.yml", SPEC.replace("engine: redis", "engine: bundled"))
+    assert project.type("shardwright deploy cache.yml").proved
+
+    def primaries_by_host():
+        roles = [server.role()[0] for server in project.servers()]
+        return [roles[first : first + 2].count("master") for first in (0, 2, 4)]
+
+    replica = next(server for server in project.servers() if server.role()[0] == "slave")
+    replica.execute_command("CLUSTER FAILOVER")
+    wait_for(lambda: sorted(primaries_by_host()) == [0, 1, 2])
+    with judging(connection_of(project)) as judge:
+        verdict = judge.run(lambda: output_of(project.type("shardwright deploy cache.yml --rebalance-primaries")))
+    assert primaries_by_host() == [1, 1, 1]
+    assert not verdict.unannounced, verdict
+
+
 def test_a_host_leaves_the_sentinels(lab, tmp_path):
     leaving, *staying, new = lab.fresh(4)  # the first and the last share a zone
     # The judge uses the haproxy of the first host in the spec.
@@ -81,14 +108,45 @@ def test_a_host_leaves_the_sentinels(lab, tmp_path):
     assert is_proved(first := project.run(timeout=600)), first
     assert leaving.address in project.replicas()
     spec = (tmp_path / "cluster.yml").read_text()
+    with_new_host = spec.replace(row(leaving), f"{row(leaving, ', leaving: true')}\n{row(new)}")
     with judging(project.shardwright("connect", ".", "--json", "--password").out) as judge:
-        project.write(spec.replace(row(leaving), f"{row(leaving, ', leaving: true')}\n{row(new)}"))
+        project.write(with_new_host)
         verdict = judge.run(
             lambda: output_of(project.run(timeout=600)), first_addresses=lambda: [(leaving.address, 26379)]
         )
     assert new.address in project.replicas()
     assert leaving.address not in project.replicas()
     assert not verdict.unannounced, verdict
+    assert {failure.library for failure in verdict.failures} <= {"node-redis"}, verdict
+
+    # Its Sentinel stays stopped through the other verbs, and starts when the host is taken back.
+    assert "nothing was changed" in output_of(project.shardwright("deploy", "."))
+    lab.restart(leaving)
+    assert not runs_sentinel(leaving)
+    for words in (
+        ["deploy"],
+        ["verify"],
+        ["drift", "--hosts"],
+        ["restart"],
+        ["stop", "--allow", "stops-servers"],
+        ["start"],
+    ):
+        output_of(project.shardwright(words[0], ".", *words[1:]))
+        assert not runs_sentinel(leaving), words
+    old_password = "{password: {env: SHARDWRIGHT_PASSWORD}}"
+    project.write(
+        with_new_host.replace(old_password, "{password: {env: NEXT_PASSWORD}, previous: {env: SHARDWRIGHT_PASSWORD}}")
+    )
+    output_of(project.shardwright("deploy", "."))
+    assert not runs_sentinel(leaving)
+
+    taken_back = spec.replace(row(leaving), f"{row(leaving)}\n{row(new, ', leaving: true')}")
+    project.write(
+        taken_back.replace(old_password, "{password: {env: SHARDWRIGHT_PASSWORD}, previous: {env: NEXT_PASSWORD}}")
+    )
+    output_of(project.shardwright("deploy", "."))
+    assert client(leaving.address, 26379).sentinel_master("cache")["num-other-sentinels"] == 2
+    assert not runs_sentinel(new)
 
 
 def test_hosts_with_sentinels_and_haproxy_reboot(lab, tmp_path):

@@ -205,6 +205,7 @@ def test_the_host_of_the_primary_is_replaced_under_a_writer(machine: Machine) ->
     with pytest.raises(Exception, match="NOREPLICAS"):
         old.set("kept", "no")
     machine.ports, machine.leaving = [*machine.leaving, *machine.ports[:2]], (machine.ports[2],)
+    machine.start()  # the old host's Sentinel
     old.publish("news", "this raises its offset")
     old.config_set("min-replicas-to-write", 0)
     with pytest.raises(Exception, match="discards-writes"):

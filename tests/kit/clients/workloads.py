@@ -47,6 +47,8 @@ def announces(warning, library, workload, kind="busy"):
         return library in NAMELESS
     if "pipelines" in warning and workload != "pipelines":
         return False
+    if "no replicas available" in warning and workload != "replicas":
+        return False
     if library.startswith("lettuce"):
         major = "6" if library == "lettuce-6" else "7"
         return bool(re.search(rf"\bLettuce\b(?! \d)|\bLettuce {major}\b", warning))

@@ -13,6 +13,7 @@ from tests.kit.fake_runs.access import FakeAccess, HostsInTurn, is_alone
 from tests.kit.fake_runs.bus_switch import follow_bus, renew_bus
 from tests.kit.fake_runs.effects import CountedTransport, Effects
 from tests.kit.fake_runs.hosts import Hosts
+from tests.kit.fake_sentinels.sentinel import Sentinel
 
 from shardwright.app.environment import Environment
 from shardwright.app.hosts.pending_settings import PendingSettings
@@ -61,7 +62,8 @@ class FakeSite(HostsInTurn):
 
     def _has_left(self, process) -> bool:
         leaving = {host.name for host in self.environment.spec.hosts if host.leaving}
-        return process.seat.host in leaving and process.seat in self.hosts.started_with and is_alone(process)
+        is_released = is_alone(process) or (isinstance(process, Sentinel) and not process.watch)
+        return process.seat.host in leaving and process.seat in self.hosts.started_with and is_released
 
     def look(self) -> None:
         for host in self.included:

@@ -139,6 +139,12 @@ class Machine:
             self._start(seat, self._all()[seat])
         return {}
 
+    def stop(self, nodes: Collection[Seat]) -> Mapping[Seat, str]:
+        """See `ports.Supervisor.stop`."""
+        for seat in nodes:
+            self.kill(self._port(seat))
+        return {}
+
     def last_words(self, node: Seat) -> str:
         """See `ports.Supervisor.last_words`."""
         log = self.directory / str(self._port(node)) / "log"

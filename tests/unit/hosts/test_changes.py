@@ -11,6 +11,7 @@ from shardwright.platforms.hosts.blueprint.model import Blueprint, File, Mount
 from shardwright.platforms.hosts.changes.actions import InstallPackages, StartInstances
 from shardwright.platforms.hosts.changes.plan import Stage, changes
 from shardwright.platforms.hosts.state.model import DataState, HostState, KernelState, PathState
+from shardwright.platforms.hosts.state.running_instances import has_left
 from shardwright.server.appendonly import with_appendonly
 
 CONFIG = "/etc/shardwright/captured/6379.conf"
@@ -115,6 +116,16 @@ def test_only_a_server_that_has_left_stays_stopped(blueprint, running, leaving, 
     state = with_unit(running, UNIT, active="inactive", enabled=enabled, pid=0)
     state = replace(state, data=((server.name, replace(state.data_of(server.name), alone=alone)),))
     assert [change.text for change in changes(blueprint, state).changes] == expected
+
+
+@pytest.mark.parametrize(
+    ("leaving", "saved", "expected"),
+    [(True, (), True), (True, (("h1:6379", "10.0.0.1:6379"),), False), (False, (), False)],
+)
+def test_a_leaving_sentinel_has_left_once_its_file_names_no_primary(blueprint, running, leaving, saved, expected):
+    (server,) = blueprint.instances
+    sentinel = replace(server, process="sentinel", seat=replace(server.seat, leaving=leaving))
+    assert has_left(sentinel, replace(running, saved_primaries=saved)) is expected
 
 
 def test_a_running_server_that_a_boot_would_lose_is_enabled(blueprint: Blueprint, running: HostState) -> None:

@@ -7,7 +7,7 @@ from shardwright.members.run_context import RunContext
 from shardwright.model.endpoint import NodeId
 from shardwright.model.plan import Configure, Failover, Meet, Reset, Restart, Shutdown
 from shardwright.model.seat import Seat
-from shardwright.model.sentinel_steps import StopMonitoring
+from shardwright.model.sentinel_steps import ForgetLost, StopMonitoring
 from shardwright.model.slot_steps import MigrateSlots
 from shardwright.model.slots import SlotSet
 from shardwright.model.wire import ReplyError, Silence
@@ -196,6 +196,7 @@ def test_later_plans_of_a_run_neither_read_again_nor_repeat_a_warning():
 def test_lettuce_is_warned_of_a_sentinel_that_leaves(leaving, kinds):
     step = StopMonitoring(Seat("h3:1/sentinel", "h3", leaving=leaving))
     assert list(warnings(using("Lettuce", "7.9.0"), step, sharded=False)) == kinds
+    assert not warnings(using("Lettuce", "7.9.0"), step, Shutdown(step.node), sharded=False)
 
 
 @pytest.mark.parametrize(("shard", "kinds"), [("shard-4", ["idle clients"]), ("", [])], ids=["pod", "host"])
@@ -204,3 +205,9 @@ def test_idle_clients_are_warned_where_an_address_falls_silent(shard, kinds):
     steps = Reset(leaving, 0), Shutdown(leaving)
     assert list(warnings(using("redis-py"), *steps)) == kinds
     assert not warnings(Servers(), *steps)
+
+
+@pytest.mark.parametrize(("server", "kinds"), [(REPLICA, ["node-redis with Sentinels"]), (PRIMARY, [])])
+def test_node_redis_is_warned_before_sentinels_forget_the_replicas_that_it_reads(server, kinds):
+    servers = Servers(server, clients=[line(library="node-redis")])
+    assert list(warnings(servers, ForgetLost(SENTINEL), sharded=False)) == kinds

@@ -7,7 +7,7 @@ from collections.abc import Collection, Iterable
 from shardwright.model.frozen import frozen
 from shardwright.model.plan import Failover, ForceFullResync, Meet, Reset, Restart, Shutdown, Step
 from shardwright.model.seat import Seat
-from shardwright.model.sentinel_steps import Detach, StopMonitoring
+from shardwright.model.sentinel_steps import Detach, ForgetLost, StopMonitoring
 from shardwright.model.slot_steps import MigrateSlots
 from shardwright.model.slots import SlotSet
 
@@ -26,6 +26,7 @@ class Disruption:
         stopped: the emptied servers that stop for good.
         idle_sentinels: the Sentinels that stop watching the primary, but keep running on a leaving host.
         reset: the emptied servers that forget their cluster.
+        reset_sentinels: the Sentinels that forget all replicas, and find them again.
     """
 
     restarted: frozenset[Seat] = frozenset()
@@ -37,9 +38,11 @@ class Disruption:
     stopped: frozenset[Seat] = frozenset()
     idle_sentinels: frozenset[Seat] = frozenset()
     reset: frozenset[Seat] = frozenset()
+    reset_sentinels: frozenset[Seat] = frozenset()
 
     def __bool__(self) -> bool:
-        return bool(self.restarted or self.demoted or self.emptied or self.sources or self.idle_sentinels)
+        affects_servers = self.restarted or self.demoted or self.emptied or self.sources
+        return bool(affects_servers or self.idle_sentinels or self.reset_sentinels)
 
 
 def disruption_of(steps: Iterable[Step], servers: Collection[Seat]) -> Disruption:
@@ -47,7 +50,7 @@ def disruption_of(steps: Iterable[Step], servers: Collection[Seat]) -> Disruptio
     restarted, demoted, emptied, sources = set[Seat](), set[Seat](), set[Seat](), set[Seat]()
     slots, has_new_servers, stopped = SlotSet(), False, set[Seat]()
     idle_sentinels = set[Seat]()
-    reset = set[Seat]()
+    reset, reset_sentinels = set[Seat](), set[Seat]()
     for step in steps:
         match step:
             case Restart() if step.node in servers:
@@ -62,6 +65,8 @@ def disruption_of(steps: Iterable[Step], servers: Collection[Seat]) -> Disruptio
                 reset.add(step.node)
             case Detach() | ForceFullResync():
                 emptied.add(step.node)
+            case ForgetLost():
+                reset_sentinels.add(step.node)
             case Meet():
                 has_new_servers = True
             case Shutdown():
@@ -76,6 +81,7 @@ def disruption_of(steps: Iterable[Step], servers: Collection[Seat]) -> Disruptio
         slots,
         has_new_servers,
         frozenset(stopped & emptied),
-        frozenset(idle_sentinels),
+        frozenset(idle_sentinels - stopped),
         frozenset(reset),
+        frozenset(reset_sentinels),
     )

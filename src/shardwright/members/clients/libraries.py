@@ -24,6 +24,8 @@ class Event(Enum):
     """A Sentinel keeps answering, but knows no primary."""
     RESET = auto()
     """A server that clients know reports a cluster without slots, for a moment."""
+    NO_REPLICAS = auto()
+    """A Sentinel offers no replica, for a moment."""
 
 
 @frozen
@@ -97,6 +99,14 @@ WEAKNESSES = (
         Event.RESET,
         "A client that reads the topology there at that moment fails with 'cluster has no nodes' for up to a minute",
         "set ClusterStateReloadInterval to a few seconds",
+    ),
+    Weakness(
+        "node-redis with Sentinels",
+        "node-redis",
+        "node-redis",
+        Event.NO_REPLICAS,
+        "A client that reads the list at that moment keeps failing with 'no replicas available for read'",
+        "give createSentinel a scanInterval of a few seconds",
     ),
 )
 

@@ -123,6 +123,8 @@ def _known_libraries(disruption: Disruption, usages: Mapping[Seat, Usage], *, sh
         events[Event.IDLE_SENTINEL] = count(len(disruption.idle_sentinels), "Sentinel leaves", "Sentinels leave")
     if disruption.reset:
         events[Event.RESET] = count(len(disruption.reset), "server is reset", "servers are reset")
+    if disruption.reset_sentinels and any(usage.readers for usage in usages.values()):
+        events[Event.NO_REPLICAS] = "the Sentinels rebuild their list of replicas"
     drivers = _drivers(usages)
     for weakness in WEAKNESSES:
         connections = sum(number for driver, number in drivers.items() if weakness.applies_to(driver))

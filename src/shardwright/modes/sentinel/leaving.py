@@ -1,6 +1,7 @@
 """Takes the servers and Sentinels of hosts with `leaving: true` out of the deployment. Pure.
 
-They keep running, and no data is deleted. Once they are detached, the state omits them.
+A server keeps running, and no data is deleted. A Sentinel is stopped, because some libraries ask only the first one that
+answers. Once they are detached, the state omits them.
 """
 
 from __future__ import annotations
@@ -8,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from dataclasses import replace
 
-from shardwright.model.plan import Phase, Until
+from shardwright.model.plan import Phase, Shutdown, Until
 from shardwright.model.sentinel_steps import Detach, StopMonitoring
 from shardwright.modes.sentinel.forget_lost import LIMIT, forget_phase
 from shardwright.modes.sentinel.state import State
@@ -17,13 +18,15 @@ from shardwright.modes.sentinel.topology import Topology
 
 def leaving_phases(topology: Topology, state: State) -> Iterator[Phase]:
     """The phases after the primary has moved to a host that stays. Sentinels go first: they would undo a `Detach`."""
-    sentinels = [StopMonitoring(seat) for seat in state.watches if seat.leaving]
+    sentinels = [seat for seat in state.watches if seat.leaving]
     servers = tuple(Detach(seat) for seat in topology.spares if seat in state.servers)
-    for step in sentinels:
-        yield Phase("release a Sentinel", (step,), Until.DETACHED, LIMIT)
+    for seat in sentinels:
+        yield Phase("release a Sentinel", (StopMonitoring(seat),), Until.DETACHED, LIMIT)
+    if stops := tuple(map(Shutdown, sorted({*sentinels, *state.released_sentinels} & state.supervised))):
+        yield Phase("stop released Sentinels", stops, Until.DETACHED, LIMIT)
     if servers:
         yield Phase("release servers", servers, Until.DETACHED, LIMIT)
-    if sentinels or servers:
+    if sentinels or stops or servers:
         yield from map(forget_phase, topology.sentinels)
 
 
@@ -42,5 +45,6 @@ def without_departed(topology: Topology, state: State) -> State:
         servers={seat: view for seat, view in state.servers.items() if seat not in gone},
         sentinels={seat: view for seat, view in state.sentinels.items() if seat not in gone},
         silences={seat: why for seat, why in state.silences.items() if seat not in gone},
+        released_sentinels=frozenset(gone & state.sentinels.keys()),
         departed=frozenset(at for seat, at in places.items() if seat in gone),
     )

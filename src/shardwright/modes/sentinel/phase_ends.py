@@ -6,7 +6,7 @@ from collections.abc import Collection, Iterator, Mapping
 
 from shardwright.members.settings.restart_needs import has_wanted_version
 from shardwright.model.endpoint import host_port
-from shardwright.model.plan import Configure, Failover, Phase, Promote, Restart, Step, Until
+from shardwright.model.plan import Configure, Failover, Phase, Promote, Restart, Shutdown, Step, Until
 from shardwright.model.seat import Seat
 from shardwright.model.sentinel_steps import ForgetLost, StopMonitoring
 from shardwright.modes.sentinel.forget_lost import real_strangers
@@ -70,6 +70,8 @@ def _not_released(step: Step, state: State) -> Iterator[str]:
     match step:
         case StopMonitoring(node=node) if node in state.watches:
             yield "still watches a primary"
+        case Shutdown(node=node) if node in state.released_sentinels:
+            yield "still runs"
         case Promote(node=node) if node in state.servers and state.servers[node].primary:
             yield "is still a replica"
         case ForgetLost(node=node):

@@ -200,10 +200,12 @@ class State:
         outdated: servers and Sentinels that need a restart, with the reasons as text.
         refused: settings that a server refused to change live.
         departed: addresses of servers and Sentinels on leaving hosts that no longer take part.
+        released_sentinels: those of these Sentinels that still run.
         memory: available memory in bytes on the hosts of the servers.
         differing: replicas whose data differs from their primary's, and how.
         standalone: whether there is a single server. It counts as the primary, though no Sentinel names it.
         unmanaged: servers and Sentinels that no deploy has started. If they are `outdated`, they are taken over.
+        supervised: those that a deploy has started, and that this run can stop by themselves.
         storage_losses: servers that would come back from a restart without their data files, and why.
         own_settings: the settings that each server should have beside those of all.
         restarted: servers that this run has restarted.
@@ -220,6 +222,8 @@ class State:
     differing: Mapping[Seat, str] = field(default_factory=dict)
     standalone: bool = False
     unmanaged: frozenset[Seat] = frozenset()
+    supervised: frozenset[Seat] = frozenset()
+    released_sentinels: frozenset[Seat] = frozenset()
     storage_losses: Mapping[Seat, str] = field(default_factory=dict)
     own_settings: Mapping[Seat, Mapping[str, str]] = field(default_factory=dict)
     restarted: frozenset[Seat] = frozenset()

@@ -85,6 +85,9 @@ class SentinelTrial(Trial):
         session = self.session(fields, DEPLOY, Effects())
         topology = session.mode.topology
         yield from (f"a note on {host}" for host in self.hosts.notes)
+        for seat in topology.all_sentinels:
+            if seat.leaving and self.hosts.processes[seat].running:
+                yield f"{seat} has left, and runs"
         for seat in (*topology.nodes, *topology.sentinels):
             process, text = self.hosts.processes[seat], session.site.wanted[seat]
             differences = [*self.differences(process, session)]

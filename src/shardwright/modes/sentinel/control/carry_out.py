@@ -31,7 +31,7 @@ from shardwright.members.settings.evictions import shrink_phase
 from shardwright.members.settings.leftovers import leftovers
 from shardwright.model.endpoint import host_port
 from shardwright.model.frozen import frozen
-from shardwright.model.plan import Configure, Failover, Phase, Restart, Step, Until
+from shardwright.model.plan import Configure, Failover, Phase, Restart, Shutdown, Step, Until
 from shardwright.model.progress import PhaseProgress
 from shardwright.model.seat import Seat
 from shardwright.model.sentinel_steps import Detach, EndFailover, Monitor, StopMonitoring
@@ -111,7 +111,10 @@ class PhaseRunner:
         if restarts and self.context.supervisor is not None:
             restart(restarts, before.servers, self.context.supervisor, self.context)
             self.known.restarted.update(step.node for step in restarts)
-        refused = self._send([step for step in phase.steps if not isinstance(step, Restart)], phase, before)
+        refused = self._send([step for step in phase.steps if not isinstance(step, Restart | Shutdown)], phase, before)
+        stops = [step.node for step in phase.steps if isinstance(step, Shutdown)]
+        if stops and self.context.supervisor is not None:
+            refused |= {Shutdown(seat): why for seat, why in self.context.supervisor.stop(stops).items()}
         done -= refused.keys()
         if refused and all(self._taken_at_start(step, why) for step, why in refused.items()):
             return "a setting needs a restart"

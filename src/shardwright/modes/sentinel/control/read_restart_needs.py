@@ -51,6 +51,7 @@ class RestartNeeds(shared.RestartNeeds):
         state = replace(
             state,
             unmanaged=self.unmanaged,
+            supervised=frozenset(self.starts) - self.unmanaged,
             storage_losses=self.storage_losses,
             own_settings=self.own_settings,
             same_program=self.same_program,

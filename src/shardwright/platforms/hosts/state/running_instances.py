@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import hashlib
 
+from shardwright.model.process import SERVER
 from shardwright.platforms.hosts.blueprint.model import Instance
 from shardwright.platforms.hosts.state.model import HostState
 from shardwright.spec.model import ServiceManager
@@ -25,11 +26,16 @@ def is_running(instance: Instance, state: HostState, manager: ServiceManager) ->
 
 
 def has_left(instance: Instance, state: HostState) -> bool:
-    """Whether this is a server of a leaving host that was reset and stopped. A start would only mislead its old clients.
+    """Whether this process of a leaving host is no member any more. A start would only mislead its old clients.
 
-    One that still has slots or peers in its files is started like any other, because it may have data to hand over.
+    A server that still has slots or peers in its files is started like any other, because it may have data to hand
+    over. So is a Sentinel whose file still names a primary, because its vote may be needed.
     """
-    return instance.seat.leaving and state.data_of(instance.name).alone
+    if not instance.seat.leaving:
+        return False
+    if instance.process != SERVER:
+        return instance.name not in dict(state.saved_primaries)
+    return state.data_of(instance.name).alone
 
 
 def server_process(instance: Instance, state: HostState, manager: ServiceManager) -> int | None:
