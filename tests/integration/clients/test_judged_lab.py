@@ -133,16 +133,18 @@ def test_a_host_leaves_the_sentinels(lab, tmp_path):
     ):
         output_of(project.shardwright(words[0], ".", *words[1:]))
         assert not runs_sentinel(leaving), words
+    (tmp_path / "next.secret").touch(0o600)
+    (tmp_path / "next.secret").write_text("the-next-password-of-the-applications")
     old_password = "{password: {env: SHARDWRIGHT_PASSWORD}}"
     project.write(
-        with_new_host.replace(old_password, "{password: {env: NEXT_PASSWORD}, previous: {env: SHARDWRIGHT_PASSWORD}}")
+        with_new_host.replace(old_password, "{password: {file: next.secret}, previous: {env: SHARDWRIGHT_PASSWORD}}")
     )
     output_of(project.shardwright("deploy", "."))
     assert not runs_sentinel(leaving)
 
     taken_back = spec.replace(row(leaving), f"{row(leaving)}\n{row(new, ', leaving: true')}")
     project.write(
-        taken_back.replace(old_password, "{password: {env: SHARDWRIGHT_PASSWORD}, previous: {env: NEXT_PASSWORD}}")
+        taken_back.replace(old_password, "{password: {env: SHARDWRIGHT_PASSWORD}, previous: {file: next.secret}}")
     )
     output_of(project.shardwright("deploy", "."))
     assert client(leaving.address, 26379).sentinel_master("cache")["num-other-sentinels"] == 2

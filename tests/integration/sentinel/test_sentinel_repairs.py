@@ -10,12 +10,14 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 
 import pytest
+import redis
 from tests.integration.sentinel.forming import assert_whole, form
 from tests.kit.engines.releases import release_cases, releases
 from tests.kit.fake_cluster.transport import Killed
 from tests.kit.loopback.sentinels import FAILOVER_LIMIT, NEXT, PASSWORD, Machine, machine_in
 from tests.kit.ports import block
 from tests.kit.projects.environments import logs_in
+from tests.kit.repeating import repeating
 from tests.kit.traffic.writer import writing
 from tests.kit.waiting import wait_for
 
@@ -213,6 +215,27 @@ def test_the_host_of_the_primary_is_replaced_under_a_writer(machine: Machine) ->
     old.config_set("min-replicas-to-write", 1)
     machine.deploy()  # the old host can come back
     assert_whole(machine)
+
+
+@pytest.mark.long
+@releases("valkey-9.1")
+def test_no_reader_stays_on_a_server_that_has_left(machine: Machine) -> None:
+    form(machine)
+    old = machine.ports[-1]
+    machine.ports, machine.leaving = [*machine.ports[:-1], old + 1], (old,)
+    machine.start()
+    reader, sentinels = machine.at(old), [machine.at(port) for port in machine.sentinel_ports]
+    connections = []
+
+    def connect_while_it_is_offered() -> None:
+        with suppress(redis.RedisError):
+            if any(one["port"] == old for sentinel in sentinels for one in sentinel.sentinel_slaves("cache")):
+                connections.append(reader.client_id())
+
+    with repeating(connect_while_it_is_offered, pause=0.05, limit=60):
+        machine.deploy()
+    assert len(set(connections)) > 1
+    assert not {int(client["id"]) for client in machine.at(old).client_list()} & set(connections)
 
 
 @pytest.mark.long

@@ -37,7 +37,7 @@ from shardwright.model.seat import Seat
 from shardwright.model.sentinel_steps import Detach, EndFailover, Monitor, StopMonitoring
 from shardwright.model.wire import Command, ReplyError, Silence
 from shardwright.model.wording import count
-from shardwright.modes.sentinel.commands import commands
+from shardwright.modes.sentinel.commands import CLOSE_CLIENTS, commands
 from shardwright.modes.sentinel.control.fail_over import send_failover
 from shardwright.modes.sentinel.control.observe import TIMEOUT, observe
 from shardwright.modes.sentinel.forget_lost import UNLINK_LIMIT, still_linked, strangers
@@ -121,7 +121,19 @@ class PhaseRunner:
         if refused:
             raise _refused(phase, refused)
         self._await_end(phase, before, progress)
+        if phase.until is Until.FORGOTTEN:
+            self._close_clients_of_released(before)
         return ""
+
+    def _close_clients_of_released(self, before: State) -> None:
+        """Until now, the Sentinel has sent readers to released servers. They would get old values there for good."""
+        released = []
+        for seat in self.topology.spares:
+            endpoint = self.context.transport.endpoint(seat)
+            if (endpoint.host, endpoint.port) in before.departed:
+                released.append(seat)
+        if released:
+            self.context.transport.ask(dict.fromkeys(released, CLOSE_CLIENTS), timeout=TIMEOUT)
 
     def _taken_at_start(self, step: Step, why: str) -> bool:
         """Whether a restart will apply a setting that the server refused to change live: its file gets it first."""
