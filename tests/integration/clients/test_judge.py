@@ -22,6 +22,7 @@ ALL = {(library, workload) for library in LIBRARIES for workload in WORKLOADS}
         ("[clients-affected] see above, or the report: EVALSHA, Lettuce 6", [], []),
         ("[clients-affected] 2 pods end. Clients that are idle during the run can wait", [], []),
         ("[clients-affected] node-redis fails with no replicas available", ["node-redis"], ["replicas"]),
+        ("[clients-affected] redis-py: a PubSub object hears nothing", ["redis-py"], ["pubsub"]),
         ("[monitor-attached] EVALSHA", [], []),
     ],
 )

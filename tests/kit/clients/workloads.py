@@ -22,6 +22,8 @@ CODE = "clients-affected"
 REMINDER = "see above"
 WORKLOAD_WORDS = {"EVALSHA": "scripts", "SSUBSCRIBE": "sharded"}
 """The warning about reads from replicas is not here: it announces only errors during the run."""
+LIBRARY_WORKLOADS = {"pipelines": "pipelines", "no replicas available": "replicas", "PubSub": "pubsub"}
+"""With these words, a warning about a library is about one workload only."""
 
 
 def why_not_offered(library, client, workload):
@@ -45,9 +47,7 @@ def announces(warning, library, workload, kind="busy"):
         return workload in named
     if "unknown libraries" in warning:
         return library in NAMELESS
-    if "pipelines" in warning and workload != "pipelines":
-        return False
-    if "no replicas available" in warning and workload != "replicas":
+    if any(words in warning and workload != name for words, name in LIBRARY_WORKLOADS.items()):
         return False
     if library.startswith("lettuce"):
         major = "6" if library == "lettuce-6" else "7"

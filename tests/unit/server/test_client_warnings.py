@@ -211,3 +211,9 @@ def test_idle_clients_are_warned_where_an_address_falls_silent(shard, kinds):
 def test_node_redis_is_warned_before_sentinels_forget_the_replicas_that_it_reads(server, kinds):
     servers = Servers(server, clients=[line(library="node-redis")])
     assert list(warnings(servers, ForgetLost(SENTINEL), sharded=False)) == kinds
+
+
+@pytest.mark.parametrize(("channels", "kinds"), [(12, ["redis-py subscribers"]), (0, [])])
+def test_redis_py_is_warned_before_a_server_with_subscribers_stops(channels, kinds):
+    servers = Servers(OTHER, clients=[line(library="redis-py")], pubsub_channels=channels)
+    assert list(warnings(servers, Reset(OTHER, 0), Shutdown(OTHER))) == kinds

@@ -24,6 +24,8 @@ class Event(Enum):
     """A Sentinel keeps answering, but knows no primary."""
     RESET = auto()
     """A server that clients know reports a cluster without slots, for a moment."""
+    SUBSCRIPTIONS_END = auto()
+    """A server with subscribers stops for good."""
     NO_REPLICAS = auto()
     """A Sentinel offers no replica, for a moment."""
 
@@ -99,6 +101,14 @@ WEAKNESSES = (
         Event.RESET,
         "A client that reads the topology there at that moment fails with 'cluster has no nodes' for up to a minute",
         "set ClusterStateReloadInterval to a few seconds",
+    ),
+    Weakness(
+        "redis-py subscribers",
+        "redis-py",
+        "redis-py",
+        Event.SUBSCRIPTIONS_END,
+        "A PubSub object stays with its server, so it hears nothing more",
+        "after a ConnectionError, subscribe with a new client",
     ),
     Weakness(
         "node-redis with Sentinels",

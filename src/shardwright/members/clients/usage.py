@@ -55,6 +55,7 @@ class Usage:
     Attributes:
         is_primary: whether it is a primary.
         script_calls: how often EVALSHA and EVALSHA_RO have run since its start.
+        has_subscribers: whether a channel or pattern has a subscriber.
         shard_channels: how many sharded channels have a subscriber.
         channel_slots: the slot of each of those channels; None if they were not listed.
         drivers: how many connections each library has.
@@ -64,6 +65,7 @@ class Usage:
 
     is_primary: bool = True
     script_calls: int = 0
+    has_subscribers: bool = False
     shard_channels: int = 0
     channel_slots: tuple[int, ...] | None = None
     drivers: Mapping[Driver, int] = field(default_factory=dict)
@@ -77,6 +79,7 @@ class Usage:
         return cls(
             is_primary=info.get("role") != "slave",
             script_calls=sum(calls[name].run for name in ("evalsha", "evalsha_ro") if name in calls),
+            has_subscribers=bool(_number(info, "pubsub_channels") or _number(info, "pubsub_patterns")),
             shard_channels=_number(info, "pubsubshard_channels"),
             unlisted=max(0, _number(info, "connected_clients") - OWN_CONNECTIONS),
         )

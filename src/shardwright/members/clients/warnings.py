@@ -123,6 +123,10 @@ def _known_libraries(disruption: Disruption, usages: Mapping[Seat, Usage], *, sh
         events[Event.IDLE_SENTINEL] = count(len(disruption.idle_sentinels), "Sentinel leaves", "Sentinels leave")
     if disruption.reset:
         events[Event.RESET] = count(len(disruption.reset), "server is reset", "servers are reset")
+    if ending := [seat for seat in disruption.stopped if seat in usages and usages[seat].has_subscribers]:
+        events[Event.SUBSCRIPTIONS_END] = count(
+            len(ending), "server with subscribers stops", "servers with subscribers stop"
+        )
     if disruption.reset_sentinels and any(usage.readers for usage in usages.values()):
         events[Event.NO_REPLICAS] = "the Sentinels rebuild their list of replicas"
     drivers = _drivers(usages)
