@@ -146,7 +146,8 @@ def test_a_host_leaves_the_sentinels(lab, tmp_path):
     project.write(
         taken_back.replace(old_password, "{password: {env: SHARDWRIGHT_PASSWORD}, previous: {file: next.secret}}")
     )
-    output_of(project.shardwright("deploy", "."))
+    # Its server has restarted alone, so no run can tell whether it has writes of its own.
+    output_of(project.shardwright("deploy", ".", "--allow", "discards-writes"))
     assert client(leaving.address, 26379).sentinel_master("cache")["num-other-sentinels"] == 2
     assert not runs_sentinel(new)
 
