@@ -77,6 +77,15 @@ def test_a_stopped_node_is_alone_only_without_peers_and_slots(tmp_path: Path, pa
         assert look(blueprint(tmp_path / "base", 23090), path).data_of("here:23090").alone is alone, lines
 
 
+def test_a_standalone_server_is_not_taken_for_an_emptied_node(tmp_path: Path, path: str) -> None:
+    data = tmp_path / "base/data/1"
+    data.mkdir(parents=True)
+    (data / "started.conf").write_text("# mode: standalone\n")
+    state = look(blueprint(tmp_path / "base", 23090), path)
+    assert state.alone == ("here:23090",)
+    assert not state.data_of("here:23090").alone
+
+
 def test_a_place_with_things_in_it(tmp_path: Path, path: str) -> None:
     base = tmp_path / "base"
     data = base / "data" / "1"

@@ -218,7 +218,7 @@ one_instance() { # name|config|data|started|pidfile
     # A node that is alone lists only itself, and its line ends before any slot.
     if [ -s "$data/nodes.conf" ] && with_file "$data/nodes.conf" head -c 4096 |
       awk '$1 != "vars" { nodes++; own = $3 == "myself,master" && NF == 8 } END { exit !(nodes == 1 && own) }'; then
-      say alone "$name"
+      say no-peers "$name"
     fi
   fi
   [ -z "$mark" ] || saved_data "$data" "$mark" "$runs"

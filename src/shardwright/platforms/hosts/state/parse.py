@@ -275,7 +275,7 @@ class _Reader:
     def _data(self) -> tuple[tuple[str, DataState], ...]:
         sizes = {(r[0], r[1].rsplit("/", 1)[-1]): _size(r[2]) for r in self.all("size")}
         listed = {r[0] for r in self.all("manifest")}
-        alone = {r[0] for r in self.all("alone")}
+        alone = {r[0] for r in self.all("no-peers")}
         marks, fronts = ({r[0]: r[1] for r in self.all(key)} for key in ("mark", "written"))
 
         def one(name: str, real: str) -> DataState:
