@@ -278,7 +278,7 @@ def pods_of(lab: KubernetesLab, directory: Path, image: str, space: str = "pods"
 
 def start_by_hand(pods: Pods, settings: tuple[str, ...] = ()) -> subprocess.Popen[str]:
     """Start the commands that people would type, without the time to type them. `settings`: more lines of redis.conf."""
-    manifests = (ROOT / "benchmarks/by_hand.yaml").read_text("utf-8").replace("IMAGE", pods.image)
+    manifests = (ROOT / "benchmarks/kubernetes/by_hand.yaml").read_text("utf-8").replace("IMAGE", pods.image)
     manifests = manifests.replace("    dir /data\n", "".join(f"    {line}\n" for line in ("dir /data", *settings)))
     (pods.directory / "by_hand.yaml").write_text(manifests, "utf-8")
     kubectl = " ".join(pods.lab.kubectl_command(f"--namespace={pods.space}"))

@@ -1,6 +1,6 @@
 """How long steps take, for estimates of a plan's time. A slow network, a busy server or a slow disk takes longer.
 
-The values were measured with `python -m benchmarks.rates` (moves, copies, failover, start) and the forming benchmark
+The values were measured with `python -m benchmarks.slots.rates` (moves, copies, failover, start) and the forming benchmark
 (phases), with Valkey 9.1.2 in November 2026. Both ran over loopback on a busy machine with two cores (load 9 to 13), so
 most estimates are too high rather than too low. No timeout is derived from these values.
 """
@@ -42,7 +42,7 @@ decides about a hazard, so it has a margin.
 """
 ATOMIC = Rate(5_700, 48_000, 35e6, trips=4, window_keys=100_000)
 IMPORTED = Rate(14_500, 130_000, 310e6, trips=8, window_bytes=32e6)
-"""Redis 8.8, the slowest of three runs, December 2026, load 1. The keys are from `benchmarks.moving`, with replicas."""
+"""Redis 8.8, the slowest of three runs, December 2026, load 1. Keys of `benchmarks.slots.moving`, with replicas."""
 NODE = 0.008
 """Seconds for each node in each phase, because every phase looks at all nodes."""
 PHASE_TRIPS = 6
