@@ -23,7 +23,7 @@ from shardwright.members.replication.key_watch import KeyWatch
 from shardwright.members.replication.recovery import Recovery, recover
 from shardwright.members.run_context import RunContext
 from shardwright.model.run import Command
-from shardwright.spec.model import Mode
+from shardwright.spec.model import Mode, Platform
 
 SETTINGS = [
     pytest.param(
@@ -103,7 +103,7 @@ def session_of(day: BadDay, command: Command, **options):
     spec = SimpleNamespace(
         mode=Mode.CLUSTER if day.sharded else Mode.SENTINEL,
         name="cache",
-        kubernetes=None,
+        platform=Platform.HOSTS,
         is_plain_cache=False,
         hosts=(),
     )

@@ -142,14 +142,12 @@ def _down(session: Session) -> frozenset[Seat]:
     if session.installed is None:
         session.find_servers()
         silent = _silences(session, _members(session))
-        return _processes(session, {seat for seat in silent if seat in session.unreachable}).union(silent)
-    places = {*session.site.down_members()}
-    if session.environment.spec.kubernetes is not None:  # the containers of a pod fail one by one
-        return frozenset(places)
-    return _processes(session, places)
+        return processes_on(session, {seat for seat in silent if seat in session.unreachable}).union(silent)
+    return frozenset(session.site.down_members())
 
 
-def _processes(session: Session, places: Collection[Seat]) -> frozenset[Seat]:
+def processes_on(session: Session, places: Collection[Seat]) -> frozenset[Seat]:
+    """The servers of these seats, and all that runs beside them."""
     down = set()
     for seat, processes in session.environment.mode.processes.items():
         if seat in places:

@@ -38,11 +38,10 @@ class Break:
 
     kind: DrillKind
     target: str
-    in_pods: bool
+    verb: str
 
     def __str__(self) -> str:
-        verb = "delete pods by force:" if self.in_pods else "break"
-        return f"{verb} the {self.kind} {self.target or 'with the most primaries'}"
+        return f"{self.verb} the {self.kind} {self.target or 'with the most primaries'}"
 
 
 @dataclass
@@ -52,7 +51,7 @@ class _Drill(Job[Break]):
 
     def plan(self) -> Plan[Break]:
         request, spec = self.session.request, self.session.environment.spec
-        return Plan((Phase("drill", (Break(request.drill, request.drill_target, spec.kubernetes is not None),)),))
+        return Plan((Phase("drill", (Break(request.drill, request.drill_target, spec.platform.drill_verb),)),))
 
     def delegates(self, phase: Phase[Break]) -> bool:  # noqa: ARG002 - as in `Job`
         return True

@@ -113,6 +113,11 @@ class Environment:
                 return SentinelMode.of(self.spec, seats)
 
     @property
+    def declares_addresses(self) -> bool:
+        """Whether the addresses are known before the servers exist. Somebody else's server may then listen there."""
+        return self.places is None
+
+    @property
     def place(self) -> str:
         """What a command line calls it: the directory of a cluster.yml, or the path of a file with another name."""
         return place_of(self.path) if self.text is None else UNSAVED

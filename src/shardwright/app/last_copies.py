@@ -41,17 +41,17 @@ def hazards_of_stopping(session: Session, stopping: Collection[Seat], losses: Ma
         return list(last_copy_hazards(stopping, {}, losses))
 
 
-def unsaved_keys(session: Session, running: Collection[Seat]) -> list[Hazard]:
+def unsaved_keys(session: Session, running: Collection[Seat], others: Collection[Seat] = ()) -> list[Hazard]:
     """The hazards of a removal that stops these servers, if their keys are only in memory.
 
     The servers decide, because `cluster.yml` may have changed since the last deploy. It counts only for silent ones.
+    `others` are the servers that may stay, because the removal may be limited to some hosts.
     """
     spec = session.environment.spec
     copies = _copies_of(session, running)
     hazards = [*removal_hazards(last_in_memory(running, copies, sharded=spec.mode.sharded))]
-    if hazards and spec.kubernetes is None:
-        # The removal may be limited to some hosts. Only now is it worth waiting for the others.
-        copies |= _copies_of(session, {*session.environment.servers.nodes}.difference(running))
+    if hazards and others:  # only now is it worth waiting for them
+        copies |= _copies_of(session, others)
         hazards = [*removal_hazards(last_in_memory(running, copies, sharded=spec.mode.sharded))]
 
     silent = sorted(seat for seat in running if seat not in copies)

@@ -52,6 +52,6 @@ class Preview:
 
 def memories_of(spec: ClusterSpec) -> tuple[HostMemory, ...]:
     """See `Preview.memories`. All pods are alike."""
-    if spec.memory_share and spec.kubernetes is not None:
-        return (HostMemory("each pod", spec.kubernetes.memory, int(spec.setting("maxmemory", "0"))),)
+    if spec.memory_share and spec.own_memory is not None:
+        return (HostMemory("each pod", spec.own_memory.limit, int(spec.setting("maxmemory", "0"))),)
     return spec.memories

@@ -21,7 +21,7 @@ from shardwright.adapters.tls_stream import TlsConnector
 from shardwright.app.announcements import Announcements
 from shardwright.app.environment import Environment
 from shardwright.app.request import Request
-from shardwright.app.site import Site
+from shardwright.app.site import KeepsLook, Site
 from shardwright.app.verbs import Verb, verb_of
 from shardwright.errors import ShardwrightError
 from shardwright.members.applied_phases import PhaseRecord
@@ -145,8 +145,8 @@ class Session:
         vars(self).pop("tls", None)
 
     def look(self) -> None:
-        """Read the hosts or pods, if the run has logged in there. See `Site.look`."""
-        if self.installed is not None:
+        """Read the hosts, if the run has logged in there. See `KeepsLook`."""
+        if isinstance(self.installed, KeepsLook):
             self.installed.look()
 
     def find_servers(self) -> None:
@@ -158,6 +158,12 @@ class Session:
         seats = self.platform.seats()
         if seats is not None:
             self.environment = replace(self.environment, seats=tuple(seats))
+
+    def add_servers(self, running: Sequence[Seat]) -> None:
+        """Count these as servers, too. Those that `cluster.yml` no longer declares still hold data."""
+        mode = self.environment.mode
+        if surplus := [seat for seat in running if seat not in mode.processes]:
+            self.environment = replace(self.environment, seats=(*mode.servers.nodes, *mode.servers.spares, *surplus))
 
     def findings(self) -> tuple[Finding, ...]:
         """What is known apart from the servers' answers, for the report."""
@@ -306,9 +312,9 @@ class Session:
     def _tls_change(self, transport: Transport) -> TlsChange | None:
         """Return what changes the ports and the encryption of running servers.
 
-        None if the verb only reads, and for pods, which must be stopped.
+        None if the verb only reads, or if the servers must be stopped for that.
         """
-        if self.verb.only_reads or self.environment.spec.kubernetes is not None:
+        if self.verb.only_reads or not self.environment.spec.platform.changes_ports_live:
             return None
         from shardwright.adapters.resp import RespTransport
         from shardwright.members.security.control.tls_change import TlsChange

@@ -2,12 +2,15 @@
 
 A `Platform` only reaches servers that exist. A site also installs and removes them. That needs the servers' answers,
 too, so sites are in `app`: `hosts.site` and `kubernetes.site`.
+
+`Site` has only what every platform does. What some can do besides is an *ability*: a small protocol that a site inherits.
+A use case asks for the ability, and goes on without it.
 """
 
 from __future__ import annotations
 
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
-from typing import TYPE_CHECKING, Any, Protocol
+from typing import TYPE_CHECKING, Any, Protocol, runtime_checkable
 
 from shardwright.server.pending_settings import BusSwitch
 from shardwright.server.users import UserLines
@@ -42,11 +45,8 @@ class DataShell(Protocol):
 class Site(Protocol):
     """Where the servers of one run are installed. Each method may raise `ShardwrightError`."""
 
-    def look(self) -> None:
-        """Read what a run needs that installs nothing: a verification, a backup, a drill."""
-
     def down_members(self) -> Mapping[Seat, str]:
-        """The seats whose place is down, and why. Once they are in `Session.down`, all other methods leave them alone."""
+        """The processes that are down, and why. Once they are in `Session.down`, all other methods leave them alone."""
 
     def inspect(self) -> None:
         """Read the state, and raise every refusal of a deploy."""
@@ -99,9 +99,6 @@ class Site(Protocol):
     def data_shell(self, seat: Seat) -> DataShell:
         """The way to the files of a server. A pod must run for that."""
 
-    def start_installed(self, seats: Collection[Seat]) -> None:
-        """After a failed `inspect`: start these servers, and all Sentinels and sidecars, as a boot would."""
-
     def accept_logins(self, lines: UserLines) -> None:
         """Put these users into the existing files that `prepare` will rewrite. Those of a rebuild stay closed."""
 
@@ -112,17 +109,8 @@ class Site(Protocol):
         Existing files keep their old settings for now: see `server.pending_settings`.
         """
 
-    def follow_bus(self, switch: BusSwitch) -> None:
-        """Make sure that all servers and their files switch, once any server has, also if this run ends."""
-
-    def renew_bus(self, limits: Mapping[Seat, str]) -> None:
-        """Give these servers `CLOSING_LINKS` for a moment, and then these values again, also if this run ends."""
-
     def save_settings(self, names: Collection[str] | None = None) -> None:
         """Write the pending settings with these names, or all, into the files of all servers."""
-
-    def outside_findings(self, report: Report) -> tuple[Finding, ...]:
-        """Findings about the way of clients from outside the platform to the servers of `report`."""
 
     def finish(self, proof: RunResult) -> None:
         """Write and delete what had to wait until the cluster was proved."""
@@ -130,17 +118,11 @@ class Site(Protocol):
     def data(self) -> tuple[str, bool]:
         """What holds data, in words, or empty; and whether that is marked as an unfinished restore."""
 
-    def may_have_older_data(self) -> bool:
-        """Whether the servers of a rebuild may have started with data that `data` could not see before."""
-
-    def resources(self) -> dict[str, HostResources]:
-        """What each host has for its servers, by its name, as of the last inspection; empty for pods."""
-
     def seed_files(self) -> SeedFiles | None:
         """What puts snapshots into the servers' directories; None if that is impossible here."""
 
     def restore_records(self) -> Sequence[str]:
-        """The record of the last rebuild, from each server that has one beside its data. Call `look` first."""
+        """The record of the last rebuild, from each server that has one beside its data. Call `Session.look` first."""
 
     def write_restore_record(self, record: str) -> None:
         """Store this line beside the data of each server."""
@@ -149,13 +131,64 @@ class Site(Protocol):
         """Continue the session with another environment for the same places. Inspect them again after that."""
 
     def removal(self) -> Job[Any]:
-        """The job that removes what was deployed, as the request says. Call `look` first."""
-
-    def healing(self) -> Healing | None:
-        """What moves members away from dead or drained machines, and back; None if servers stay where they are."""
+        """The job that removes what was deployed, as the request says. Call `Session.look` first."""
 
     def power(self) -> Power:
-        """What stops and starts the whole deployment. Call `look` first."""
+        """What stops and starts the whole deployment. Call `Session.look` first."""
+
+
+@runtime_checkable
+class KeepsLook(Protocol):
+    """A site that reads its machines once, and answers from that. Without this ability, it asks whenever it needs to."""
+
+    def look(self) -> None:
+        """Read what a run needs that installs nothing: a verification, a backup, a drill."""
+
+    def resources(self) -> dict[str, HostResources]:
+        """What each host has for its servers, by its name, as of the last look or inspection."""
+
+
+@runtime_checkable
+class StartsServers(Protocol):
+    """A site on which a stopped server stays down until somebody starts it."""
+
+    def start_installed(self, seats: Collection[Seat]) -> None:
+        """After a failed `inspect`: start these servers, and all Sentinels and sidecars, as a boot would."""
+
+
+@runtime_checkable
+class SwitchesBus(Protocol):
+    """A site that finishes a change of the cluster bus by itself, also if this run ends."""
+
+    def follow_bus(self, switch: BusSwitch) -> None:
+        """Make sure that all servers and their files switch, once any server has."""
+
+    def renew_bus(self, limits: Mapping[Seat, str]) -> None:
+        """Give these servers `CLOSING_LINKS` for a moment, and then these values again."""
+
+
+@runtime_checkable
+class ExposesServers(Protocol):
+    """A site whose servers may have other addresses for clients outside the platform."""
+
+    def outside_findings(self, report: Report) -> tuple[Finding, ...]:
+        """Findings about the way of those clients to the servers of `report`."""
+
+
+@runtime_checkable
+class AssignsVolumes(Protocol):
+    """A site that chooses the disk of a server when it starts. That disk may be a new one, or have unknown data."""
+
+    def may_have_older_data(self) -> bool:
+        """Whether the servers of a rebuild may have started with data that `Site.data` could not see before."""
+
+
+@runtime_checkable
+class Heals(Protocol):
+    """A site on which a deploy can repair a member that is down, or make it again elsewhere."""
+
+    def healing(self) -> Healing | None:
+        """What does that; None until the site is inspected."""
 
 
 class Healing(Protocol):

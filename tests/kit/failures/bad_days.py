@@ -212,9 +212,6 @@ class BadDay:
     def needs_survey(self) -> bool:
         return not all(one.up for one in self.members) or not self.majority
 
-    def healing(self) -> None:
-        """Hosts have none."""
-
     def set_aside(self, seats) -> None:
         for member in (one for one in self.members if one.seat in seats):
             member.state = "stopped" if member.up else member.state

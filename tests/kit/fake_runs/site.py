@@ -71,6 +71,9 @@ class FakeSite(HostsInTurn):
 
     inspect = look
 
+    def resources(self) -> dict:
+        return {}
+
     def down_members(self) -> dict[Seat, str]:
         return {}
 
@@ -154,9 +157,6 @@ class FakeSite(HostsInTurn):
         for host in self.blueprints:
             self.effects.batch(host, "renew the bus", partial(renew_bus, self.hosts, host, limits))
 
-    def outside_findings(self, report: object) -> tuple[()]:
-        return ()
-
     def finish(self, proof: object) -> None:
         def deferred_files(host: HostInspection) -> Sequence[Change]:
             if not host.deferred:
@@ -166,9 +166,6 @@ class FakeSite(HostsInTurn):
 
         self.change("Remove certificates", lambda host: unused_certificates(*host.blueprint_and_state))
         self.change("Finish configuration", deferred_files)
-
-    def healing(self) -> None:
-        """Servers stay on their hosts."""
 
     def started(self) -> dict[Seat, StartState]:
         return {

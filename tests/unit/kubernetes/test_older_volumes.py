@@ -129,7 +129,7 @@ def test_a_primary_starts_without_a_copy_that_may_lead_only_with_consent(shard, 
         found = shard.read()
         seats = (Seat(OLDER, ""), Seat(NEWER, ""))
         primary, replica = (member_at(seat, Silence(seat, "refused", ""), found[seat.name]) for seat in seats)
-        survey = Survey([ShardSurvey("slots 0-5460", primary, (replica,))], in_pods=True)
+        survey = Survey([ShardSurvey("slots 0-5460", primary, (replica,))], keeps_starting=True)
         assert (plan_recovery(survey, Consents()).refusal is not None) == is_needed
         assert plan_recovery(survey, Consents(["discards-writes"])).refusal is None
         shard.needed = ()

@@ -192,7 +192,7 @@ def test_a_stopped_primary_leads_without_a_copy_that_was_not_read_in_time_only_w
     primary, replica = (
         member_at(Seat(name, ""), Silence(Seat(name, ""), "refused", ""), disk) for name, disk in disks.items()
     )
-    survey = Survey([ShardSurvey("slots 0-5460", primary, (replica,))], in_pods=True)
+    survey = Survey([ShardSurvey("slots 0-5460", primary, (replica,))], keeps_starting=True)
     with pytest.raises(PlanError, match=r"discards-writes: .*one-1 .*FailedScheduling"):
         raise plan_recovery(survey, Consents()).refusal.error
     assert plan_recovery(survey, Consents(["discards-writes"])).refusal is None

@@ -145,7 +145,7 @@ def plan_of(row: Row, *other_shards: ShardSurvey):
     survey = Survey(
         [shard_of(row.members, given), *other_shards],
         sharded="sentinels" not in given,
-        in_pods="pods" in given,
+        keeps_starting="pods" in given,
         is_cache="cache" in given,
         is_final="final" in given,
     )

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import json
 import socket
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager
@@ -25,7 +24,6 @@ from shardwright.ports import Transport
 from shardwright.server.commands import RESTORING
 from shardwright.server.load import ServerLoad
 from shardwright.server.replies import printable, text_of
-from shardwright.spec.values.quantity import bytes_of_quantity
 
 MARKER_SLOT_KEYS = 100_000
 """How many keys of the marker's slot are searched: all of them, in a cluster of up to a billion keys."""
@@ -65,11 +63,10 @@ def free_memory(session: Session, loads: Mapping[Seat, ServerLoad]) -> Mapping[S
 
 def read_memory(session: Session, loads: Mapping[Seat, ServerLoad]) -> tuple[Mapping[Seat, int], Mapping[Seat, Fork]]:
     """Return `free_memory`, and the fork that each server would make."""
-    pods, supervisor = session.environment.spec.kubernetes, session.platform.supervisor
-    if pods is not None:
-        request = bytes_of_quantity(str(json.loads(pods.resources).get("requests", {}).get("memory", "")))
-        forks = {seat: fork_in_pod(seat, load, pods.memory, request) for seat, load in loads.items()}
-        return {seat: max(0, pods.memory - load.memory) for seat, load in loads.items() if pods.memory}, forks
+    own, supervisor = session.environment.spec.own_memory, session.platform.supervisor
+    if own is not None:
+        forks = {seat: fork_in_pod(seat, load, own.limit, own.request) for seat, load in loads.items()}
+        return {seat: max(0, own.limit - load.memory) for seat, load in loads.items() if own.limit}, forks
     try:
         starts = supervisor.started() if supervisor is not None else {}
     except ShardwrightError as error:

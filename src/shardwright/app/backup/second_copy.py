@@ -69,7 +69,7 @@ def read_destination(spec: ClusterSpec, place: str, via: str) -> Destination | N
             return None
         programs.require(program := read_remote(place).program)
         return Destination(place, None, program)
-    hosts = {host.name: host for host in spec.hosts if spec.kubernetes is None}
+    hosts = {host.name: host for host in spec.server_hosts}
     if via not in hosts:
         hint = f"one of: {', '.join(hosts)}" if hosts else "leave out --via: the servers are pods"
         raise PlanError("backup-remote-unknown", f"cluster.yml has no host {via!r} to make the copy", hint=hint)

@@ -21,10 +21,7 @@ from shardwright.modes.cluster.mode import ClusterMode
 
 def has_spares(environment: Environment) -> bool:
     """Whether the spec leaves open which servers are members."""
-    spec = environment.spec
-    if not spec.mode.sharded or spec.kubernetes is not None:
-        return False
-    return any(not seat.leaving for seat in environment.servers.spares)
+    return environment.spec.mode.sharded and any(seat.stays_as_spare for seat in environment.servers.spares)
 
 
 def with_observed_members(environment: Environment) -> Environment:

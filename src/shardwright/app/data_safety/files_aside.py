@@ -119,7 +119,7 @@ def look_at_disks(session: Session, hosts: Collection[str]) -> Mapping[Seat, Dis
     """The disks as far as they can be read, without a check of their files. Without a site, only those of `hosts`."""
     if session.installed is not None:
         return session.site.disks(())
-    if session.environment.spec.kubernetes is not None or not hosts:
+    if not hosts or not session.environment.spec.server_hosts:
         return {}
     from shardwright.app.hosts.disks import look_over_ssh  # most runs don't need its imports
 

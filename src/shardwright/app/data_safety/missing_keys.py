@@ -41,8 +41,8 @@ def with_missing_keys(session: Session, report: Report, *, restored: bool = Fals
     findings += _warnings(session, report, unreported, counts)
     if session.request.command is Command.DEPLOY and keys_left(ALL_SLOTS, counts) is not None:
         renewed = new_record(now, session.keys.counts(), collapses((*collapsed, *losses), counts))
-        # Pods are surveyed as long as one of them is newer than the record.
-        is_due = surveyed and session.environment.spec.kubernetes is not None
+        # Without a new record, each later run would survey the copies again.
+        is_due = surveyed and not session.environment.spec.platform.shows_disks
         if is_due or not all(one is not None and one.stands_for(renewed) for one in records):
             findings += _write(session, renewed)
     return replace(report, findings=tuple(findings))

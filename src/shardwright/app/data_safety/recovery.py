@@ -187,7 +187,7 @@ def _look_and_plan(
     copies = Survey(
         _look(session, disks=disks),
         sharded=spec.mode.sharded,
-        in_pods=spec.kubernetes is not None,
+        keeps_starting=spec.platform.keeps_starting,
         is_cache=spec.is_plain_cache,
         is_final=is_final,
     )

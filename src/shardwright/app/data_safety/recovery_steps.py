@@ -7,6 +7,7 @@ from contextlib import contextmanager
 from typing import assert_never
 
 from shardwright.app.session import Session
+from shardwright.app.site import StartsServers
 from shardwright.members.phase_frame import timed_out
 from shardwright.members.replication.control.disk_cause import LOOK_CLOSER
 from shardwright.members.replication.control.last_writes import await_loaded
@@ -48,7 +49,7 @@ def carry_out(session: Session, phase: RecoveryPhase) -> Notes:
         case Promotion():
             return _promote(session, phase)
         case StartFollowers():
-            session.site.start_installed(phase.seats)
+            _start(session, phase.seats)
         case KeepPrimary():
             return _raise_epochs(session, ())
         case AwaitService():
@@ -121,10 +122,15 @@ def _move_aside(session: Session, phase: MoveAside) -> None:
             session.site.set_aside(lost, with_identity=True)
 
 
+def _start(session: Session, seats: Collection[Seat]) -> None:
+    if isinstance(session.site, StartsServers):  # otherwise the platform is starting them already
+        session.site.start_installed(seats)
+
+
 def _start_leaders(session: Session, phase: StartLeaders) -> Notes:
     for on_disks in phase.disks:
         carry_out(session, on_disks)
-    session.site.start_installed(phase.seats)
+    _start(session, phase.seats)
     with session.context() as context:
         wait = Wait(context.clock, START_LIMIT, 0.2)
         if silent := wait.still_missing(lambda: [*stopped_servers(phase.seats, context.transport)]):

@@ -123,7 +123,7 @@ def check_upgrade(session: Session, restarted: Collection[Seat]) -> None:
             transport = rotation.transport_with_working_logins(rotation.survey(restarted))
         hazards = session.mode.upgrade_hazards(replace(context, transport=transport), restarted)
     if refusal := missing_consent(hazards, session.request.allow, "the plan"):
-        if session.environment.spec.kubernetes is not None:  # the kubelet starts what it can
+        if session.environment.spec.platform.keeps_starting:  # then `start` would not help
             raise refusal
         line = session.environment.worded(f"shardwright start {ENVIRONMENT}")
         raise refusal.amended(context={"to start the stopped members with the installed engine": line})

@@ -27,6 +27,7 @@ from shardwright.app.down_members import (
 from shardwright.app.health.proof import prove
 from shardwright.app.preview import Preview, memories_of
 from shardwright.app.session import Session
+from shardwright.app.site import Healing, Heals, SwitchesBus
 from shardwright.errors import PlanError, ServersSilent, ShardwrightError, merged
 from shardwright.members.replication.recovery import Recovery
 from shardwright.members.run_context import RunContext
@@ -121,7 +122,7 @@ class Deploy:
     def install_and_prove(self) -> None:
         """The stages that need the lock."""
         self.install()
-        with self._offering_to_skip_pods():
+        with self._offering_to_skip_unrepaired():
             self.converge()
         self.restore_spread()
         self.finish()
@@ -130,14 +131,13 @@ class Deploy:
         """The stages that end with running servers."""
         inspection, *others = self._installing_stages()
         inspection.run()
-        with self._offering_to_skip_pods():
+        with self._offering_to_skip_unrepaired():
             for stage in others:
                 stage.run()
 
-    def _offering_to_skip_pods(self) -> AbstractContextManager[None]:
-        """A host that is down fails the inspection. A pod passes it, because the deploy may repair that pod."""
-        in_pods = self.session.environment.spec.kubernetes is not None
-        return offering_to_skip(self.session) if in_pods else nullcontext()
+    def _offering_to_skip_unrepaired(self) -> AbstractContextManager[None]:
+        """A member that is down passes the inspection only if the deploy may repair it."""
+        return offering_to_skip(self.session) if isinstance(self.session.site, Heals) else nullcontext()
 
     def apply(self) -> None:
         """The stages for servers that run. They change no files or packages."""
@@ -260,7 +260,7 @@ class Deploy:
     def replace_lost_members(self) -> None:
         """If a machine is dead or retired, let replicas take over from it, and have its members made again elsewhere."""
         session = self.session
-        if (healing := session.site.healing()) is None or not healing.has_lost_members:
+        if (healing := self.healing()) is None or not healing.has_lost_members:
             return
         with self._rescuing():
             healing.replace_lost_members(self.recoveries, self.recovery.promote_first)
@@ -268,7 +268,7 @@ class Deploy:
         self.recovery.forget_settled()
 
     def _preview_lost_members(self) -> None:
-        if (healing := self.session.site.healing()) is None:
+        if (healing := self.healing()) is None:
             return
         members = healing.forecast(self.recoveries)
         if not members.settled or members.warnings:
@@ -278,7 +278,7 @@ class Deploy:
 
     def restore_addresses(self) -> None:
         """A server without its Service can't be asked what its restart would cost."""
-        if (healing := self.session.site.healing()) is not None and healing.restore_addresses():
+        if (healing := self.healing()) is not None and healing.restore_addresses():
             self.session.site.inspect()
 
     def check_running_servers(self) -> None:
@@ -293,6 +293,7 @@ class Deploy:
         session, refusals = self.session, [*earlier]
         self.rewritten = session.site.rewriting()
         if self.rewritten:
+            session.add_servers(self.rewritten)
             self.losing_modules = server_plan.check_new_files(session, self.rewritten, refusals)
         self.files_refused = bool(refusals)
         supervisor = session.site.expected_supervisor()
@@ -311,7 +312,7 @@ class Deploy:
 
     def await_unrepaired(self) -> None:
         """End the run before its first write, if a pod stays down that it would not repair."""
-        if self._repairs_data or (healing := self.session.site.healing()) is None:
+        if self._repairs_data or (healing := self.healing()) is None:
             return
         # `prepare` may still find work on a disk that it has yet to mount.
         if any(member.pending and not member.running for one in self.recoveries for member in one.shard.members):
@@ -324,7 +325,7 @@ class Deploy:
         self.check_running_servers()
 
     def _preview_unrepaired(self) -> None:
-        if not self._repairs_data and (healing := self.session.site.healing()) is not None:
+        if not self._repairs_data and (healing := self.healing()) is not None:
             healing.refuse_unrepaired()
 
     @property
@@ -393,7 +394,7 @@ class Deploy:
     def restore_spread(self) -> None:
         """After drains or the loss of a machine, move replicas to one that has come, with a proof after each."""
         session = self.session
-        if self.saved_plan is not None or self.restores or (healing := session.site.healing()) is None:
+        if self.saved_plan is not None or self.restores or (healing := self.healing()) is None:
             return
         if session.proof is not None and session.proof.report.healthy and not session.down:
             healing.restore_spread(self.converge)
@@ -404,6 +405,11 @@ class Deploy:
         assert proof is not None
         if proof.report.healthy:
             self.session.site.finish(proof)
+
+    def healing(self) -> Healing | None:
+        """What repairs and moves members, as of the last inspection; None if servers stay where they are."""
+        site = self.session.site
+        return site.healing() if isinstance(site, Heals) else None
 
     @cached_property
     def recovery(self) -> RecoveryRun:
@@ -438,9 +444,9 @@ class Deploy:
     def deploy_servers(self, context: RunContext, findings: Sequence[Finding]) -> None:
         """Let the mode carry out its plan, and keep the proof. `findings` are added to the report."""
         context = replace(context, after_phase=self._save_taken_settings)
-        if context.tls is not None and self.session.installed is not None:
-            context.tls.before_switch = self.session.site.follow_bus
-            context.tls.renew_on_hosts = self.session.site.renew_bus
+        if context.tls is not None and isinstance(site := self.session.installed, SwitchesBus):
+            context.tls.before_switch = site.follow_bus
+            context.tls.renew_on_hosts = site.renew_bus
             context.tls.after_switch = partial(self._save_settings, (BUS_ENCRYPTION,))
         result = self.session.mode.deploy(context, extra_findings=findings, saved_plan=self.saved_plan)
         # Until a first password is on all servers, the files need the login that open ones take, too.

@@ -14,6 +14,7 @@ from shardwright.app.health.silence_causes import with_silence_causes
 from shardwright.app.health.slow_or_full import with_causes, with_full_servers_explained
 from shardwright.app.health.unfinished_runs import with_unfinished_run_first
 from shardwright.app.session import Session
+from shardwright.app.site import ExposesServers
 from shardwright.model.frozen import frozen
 from shardwright.model.report import Finding, Report, Severity
 from shardwright.model.seat import Seat
@@ -41,7 +42,7 @@ def prove(
     `causes`: whether to say why servers are slow or full.
     """
     findings = (*result.report.findings, *session.platform.client_findings(result.report, wait=True))
-    if session.installed is not None:
+    if isinstance(session.installed, ExposesServers):
         findings += session.installed.outside_findings(replace(result.report, findings=findings))
     if surveyed and session.installed is not None:
         findings += report_files_aside(session, marks=True)

@@ -62,7 +62,7 @@ def unmanaged_findings(session: Session, transport: Transport) -> Iterator[Findi
     Servers that shardwright has not started, such as adopted ones, have no guard.
     """
     spec = session.environment.spec
-    if spec.kubernetes is not None:
+    if not session.environment.declares_addresses:  # the platform finds only our own servers
         return
     question = (("CONFIG", "GET", "pidfile"),)
     answers = transport.ask(dict.fromkeys(session.mode.servers.nodes, question), timeout=TIMEOUT)

@@ -82,7 +82,7 @@ class PendingSettings:
         return None
 
     def follow_bus(self, shell: HostShell, switch: BusSwitch) -> None:
-        """See `Site.follow_bus`."""
+        """See `SwitchesBus.follow_bus`."""
         environment = self.hosts.session.environment
         places = {seat: environment.addresses.endpoint(seat) for seat in switch.commands}
 

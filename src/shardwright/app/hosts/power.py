@@ -122,7 +122,7 @@ class HostPower:
         self._change(changes, progress)
 
     def start_installed(self, seats: Collection[Seat]) -> None:
-        """See `Site.start_installed`."""
+        """See `StartsServers.start_installed`."""
 
         def changes(host: HostInspection) -> Sequence[Change]:
             self.site.access.look(host)  # a guard may have ended its wait

@@ -88,7 +88,8 @@ class HostRemoval(Job[HostChange]):
         ]
         refuse_hidden_keys(session, running)
         lost_files = hazards_of_stopping(session, servers, losses_of(session))
-        losses = (*lost_files, *unsaved_keys(session, running))
+        others = {*session.environment.servers.nodes}.difference(running)
+        losses = (*lost_files, *unsaved_keys(session, running, others))
         self._loses_keys = bool(losses)
         return (*foreign, *losses)
 

@@ -9,7 +9,7 @@ from functools import partial
 from itertools import starmap
 from typing import TYPE_CHECKING, Any
 
-from shardwright.app.down_members import silent_hosts
+from shardwright.app.down_members import processes_on, silent_hosts
 from shardwright.app.environment import Environment
 from shardwright.app.front_end import FrontEnd
 from shardwright.app.hosts import catch_up, check_passwords, firewall, nodes_conf_copies, takeover
@@ -22,6 +22,7 @@ from shardwright.app.hosts.pending_settings import PendingSettings
 from shardwright.app.hosts.run_hosts import RunHosts
 from shardwright.app.job import Job
 from shardwright.app.session import NewSession
+from shardwright.app.site import KeepsLook, StartsServers, SwitchesBus
 from shardwright.errors import ObservationError, ShardwrightError, merged
 from shardwright.model.consent import missing_consent
 from shardwright.model.disk import Disk
@@ -31,7 +32,6 @@ from shardwright.model.placement import HostResources, PlaceForecast
 from shardwright.model.process import server_of
 from shardwright.model.progress import reporting
 from shardwright.model.refusals import is_about_an_edit
-from shardwright.model.report import Finding, Report
 from shardwright.model.run import Command
 from shardwright.model.seat import Seat
 from shardwright.model.wording import count
@@ -136,7 +136,7 @@ def open_hosts(
         yield HostSite(environment, front_end, connections, new_session, lock=lock)
 
 
-class HostSite(RunHosts):
+class HostSite(RunHosts, KeepsLook, StartsServers, SwitchesBus):
     """See `Site`.
 
     Attributes:
@@ -214,7 +214,8 @@ class HostSite(RunHosts):
             return {}
         for name in silent_hosts(self.session, [name for name in self._left_out if name not in reasons]):
             reasons[name] = "none of its servers answers"
-        return {seat: reasons[seat.host] for seat in self.session.environment.mode.processes if seat.host in reasons}
+        seats = [seat for seat in self.session.environment.mode.processes if seat.host in reasons]
+        return {process: reasons[process.host] for process in processes_on(self.session, seats)}
 
     def _skip_down_hosts(self) -> None:
         down = {seat.host for seat in self.session.down}
@@ -226,7 +227,7 @@ class HostSite(RunHosts):
         return not self._left_out and not self.session.down
 
     def look(self) -> None:
-        """See `Site.look`."""
+        """See `KeepsLook.look`."""
 
         def look(host: HostInspection) -> Iterable[ShardwrightError]:
             if self.session.verb.checks_hosts:
@@ -464,7 +465,7 @@ class HostSite(RunHosts):
         return HostDataShell(self.access, seat)
 
     def start_installed(self, seats: Collection[Seat]) -> None:
-        """See `Site.start_installed`."""
+        """See `StartsServers.start_installed`."""
         from shardwright.app.hosts.power import HostPower  # most runs don't need its imports
 
         HostPower(self._reached()).start_installed(seats)
@@ -504,11 +505,11 @@ class HostSite(RunHosts):
             self.change(stage.value, partial(due_changes, stage))
 
     def follow_bus(self, switch: BusSwitch) -> None:
-        """See `Site.follow_bus`."""
+        """See `SwitchesBus.follow_bus`."""
         self.pending.follow_bus(self._shell, switch)
 
     def renew_bus(self, limits: Mapping[Seat, str]) -> None:
-        """See `Site.renew_bus`."""
+        """See `SwitchesBus.renew_bus`."""
 
         def renew(host: HostInspection) -> tuple[()]:
             renew_bus(self._shell, host, limits, self.access.spec.security.login)
@@ -544,10 +545,6 @@ class HostSite(RunHosts):
         if targets := [host for host in sources if host.name in names]:
             with reporting(self.session.progress, FIREWALL_PROOF, count(len(targets), "host")):
                 prove_firewall(self._shell, self.access.blueprints, sources, targets, self._firewall_not_probed)
-
-    def outside_findings(self, report: Report) -> tuple[Finding, ...]:  # noqa: ARG002 - as in `Site`
-        """None: all clients use the addresses of the hosts."""
-        return ()
 
     def finish(self, proof: RunResult) -> None:
         """See `Site.finish`."""
@@ -609,12 +606,8 @@ class HostSite(RunHosts):
         )
         return found, any(state.restoring for _, state in seen)
 
-    def may_have_older_data(self) -> bool:
-        """False: `data` reads the directories themselves."""
-        return False
-
     def resources(self) -> dict[str, HostResources]:
-        """See `Site.resources`."""
+        """See `KeepsLook.resources`."""
         from shardwright.platforms.hosts.changes.host_resources import resources_of  # only restores need it
 
         return {host.spec.name: resources_of(*host.seen) for host in self.included if host.seen is not None}
@@ -645,10 +638,6 @@ class HostSite(RunHosts):
         names = ", ".join(self._left_out)
         warning = f"not part of {self.platform.limited.of}, so nothing was removed there: {names}" if names else ""
         return HostRemoval(self, warning)
-
-    def healing(self) -> None:
-        """None: only the user replaces a host, in `cluster.yml`."""
-        return
 
     def power(self) -> Power:
         """See `Site.power`."""

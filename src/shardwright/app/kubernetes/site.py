@@ -21,13 +21,14 @@ from shardwright.app.kubernetes.outside import Outside, refuse_unnamed_hosts
 from shardwright.app.kubernetes.skipped_pods import TIMEOUT, SkippedPods, restart_text
 from shardwright.app.request import Request
 from shardwright.app.session import NewSession, Session
+from shardwright.app.site import AssignsVolumes, ExposesServers, Heals
 from shardwright.app.verbs import verb_of
 from shardwright.errors import PlanError, ShardwrightError
 from shardwright.model.certificates import Certificates
 from shardwright.model.disk import Disk
 from shardwright.model.hazard_kind import HazardKind
 from shardwright.model.key_record import read_record
-from shardwright.model.placement import HostResources, PlaceForecast
+from shardwright.model.placement import PlaceForecast
 from shardwright.model.plan import Hazard
 from shardwright.model.process import beside, server_of
 from shardwright.model.refusals import as_one, collected
@@ -62,7 +63,6 @@ from shardwright.platforms.kubernetes.pods import PodState
 from shardwright.platforms.kubernetes.standalone import pods_without_sentinel
 from shardwright.ports import Supervisor
 from shardwright.server.load import ServerLoad
-from shardwright.server.pending_settings import BusSwitch
 from shardwright.server.replies import number, parse_fields, text_of
 from shardwright.server.users import UserLines
 from shardwright.spec.model import ClusterSpec
@@ -133,7 +133,7 @@ def _skip_again(session: Session) -> None:
 
 
 @dataclass
-class PodSite:
+class PodSite(AssignsVolumes, ExposesServers, Heals):
     """See `Site`. `image` is that of the bundled engine; None if `cluster.yml` names another.
 
     `_unchanged` says that `_rollout` still describes the pods. `_has_data` has the result of the last look at the disks.
@@ -149,9 +149,6 @@ class PodSite:
     _unchanged: bool = False
     _has_data: dict[str, bool] = field(default_factory=dict)
     _missed: set[str] = field(default_factory=set)
-
-    def look(self) -> None:
-        """Does nothing: the platform asks the API server whenever it needs to."""
 
     def inspect(self) -> None:
         """See `Site.inspect`."""
@@ -225,14 +222,9 @@ class PodSite:
         Those on lost nodes do not. They can't confirm a new password, and the pods that replace them read the new files.
         """
         lost = {member.name for member in self._rollout.lost} if self._rollout is not None else set()
-        running = tuple(
+        return tuple(
             seat for seat in self.platform.rewriting() if seat.name not in lost and seat not in self.session.down
         )
-        if running:
-            servers = self.session.environment.servers
-            seats = tuple(dict.fromkeys((*servers.nodes, *servers.spares, *running)))
-            self.session.environment = replace(self.session.environment, seats=seats)
-        return running
 
     def catch_up(self) -> None:
         """See `Site.catch_up`."""
@@ -350,9 +342,6 @@ class PodSite:
 
         return PodDataShell(self.platform, seat)
 
-    def start_installed(self, seats: Collection[Seat]) -> None:
-        """Does nothing: Kubernetes starts the containers again and again."""
-
     def accept_logins(self, lines: UserLines) -> None:
         """See `Site.accept_logins`."""
         assert self._rollout is not None
@@ -377,18 +366,12 @@ class PodSite:
         finally:
             self._unchanged = False
 
-    def follow_bus(self, switch: BusSwitch) -> None:
-        """Does nothing: pods must stop for such a change."""
-
-    def renew_bus(self, limits: Mapping[Seat, str]) -> None:
-        """Does nothing: see `follow_bus`."""
-
     def save_settings(self, names: Collection[str] | None = None) -> None:
         """See `Site.save_settings`."""
         self.platform.save_settings(names)
 
     def outside_findings(self, report: Report) -> tuple[Finding, ...]:
-        """See `Site.outside_findings`."""
+        """See `ExposesServers.outside_findings`."""
         if pods_of(self.platform.spec).expose is None:
             return ()
         from shardwright.app.kubernetes.outside_proof import prove_outside  # rarely needed
@@ -412,12 +395,8 @@ class PodSite:
         return f"there are {len(names)} {kind}, such as {min(names)}", is_closed(api, spec.name)
 
     def may_have_older_data(self) -> bool:
-        """See `Site.may_have_older_data`. Static volumes outlive their claims."""
+        """See `AssignsVolumes.may_have_older_data`. Static volumes outlive their claims."""
         return not all(map(has_new_volume, read_claims(self.platform.api, self.platform.spec).values()))
-
-    def resources(self) -> dict[str, HostResources]:
-        """Empty: it is not known yet where pods will run."""
-        return {}
 
     def seed_files(self) -> SeedFiles | None:
         """See `Site.seed_files`."""
@@ -448,7 +427,7 @@ class PodSite:
         return PodRemoval(self.session, self.platform)
 
     def healing(self) -> Healing | None:
-        """See `Site.healing`."""
+        """See `Heals.healing`."""
         rollout = self._rollout
         if rollout is None:
             return None

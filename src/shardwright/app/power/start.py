@@ -15,7 +15,7 @@ from shardwright.app.executor import execute
 from shardwright.app.health.proof import prove
 from shardwright.app.job import Job, PlatformStep
 from shardwright.app.session import Session
-from shardwright.app.site import Power
+from shardwright.app.site import AssignsVolumes, Power
 from shardwright.members.replication.control.last_writes import TIMEOUT, await_loaded, end_pause_of_stop, read_copies
 from shardwright.members.replication.recovery import Recovery
 from shardwright.members.replication.recovery_phases import Promotion
@@ -123,8 +123,8 @@ class _Starting(Job[StartStep]):
     def finish(self) -> None:
         session = self.session
         with session.context() as context:
-            spec = session.environment.spec
-            if self._surveyed and spec.kubernetes is not None and spec.sentinel is not None:
+            may_have_new_volumes = self._surveyed and isinstance(session.site, AssignsVolumes)
+            if may_have_new_volumes and session.environment.spec.sentinel is not None:
                 self._rejoin_new_volumes(context)
             session.mode.await_ready(context)
             undo_leftovers(session.environment.servers, context, sharded=session.environment.spec.mode.sharded)

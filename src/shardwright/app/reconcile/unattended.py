@@ -132,7 +132,7 @@ class _UnattendedDeploy(Deploy):
 
     def _restore_objects(self) -> None:
         """A deleted object must not wait for a consent that nobody may give. The other objects stay as they are."""
-        healing = self.session.site.healing()
+        healing = self.healing()
         assert isinstance(healing, PodHealing)
         missing = healing.deleted_objects.find()
         if self.files_refused:

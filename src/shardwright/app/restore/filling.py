@@ -17,6 +17,7 @@ from shardwright.app.restore.preflight import require_fit, require_indexes
 from shardwright.app.restore.seed_boot import NO_FILES, SeedBoot, way
 from shardwright.app.restore.source import check_deferred, omissions
 from shardwright.app.session import Session
+from shardwright.app.site import AssignsVolumes
 from shardwright.backups.control.ask_servers import read_loads
 from shardwright.backups.control.set_reader import SetReader
 from shardwright.backups.control.snapshot_trial import read_target
@@ -101,10 +102,11 @@ class _KeysOfRebuild(AllKeys):
     def carry_out(self, phase: Phase[RestoreStep], progress: PhaseProgress) -> None:
         if phase.name != _OLD_RECORD:
             super().carry_out(phase, progress)
-        elif self.session.environment.spec.kubernetes is None:
-            self.session.site.write_restore_record("")  # it may be that of data that was lost
-        else:  # a record without shards says that any keys are from this restore
+        elif isinstance(self.session.site, AssignsVolumes):
+            # A record without shards says that any keys are from this restore.
             write_record(self.session, replace(new_record(self.source.backup), shards=()))
+        else:
+            self.session.site.write_restore_record("")  # it may be that of data that was lost
 
     def finish(self) -> None:
         write_record(self.session, new_record(self.source.backup))
@@ -126,7 +128,8 @@ def is_restored(session: Session, transport: Transport, *, proved: bool = False)
 
 def _is_older_data(session: Session) -> bool:
     """Whether any keys that the servers have were on their volumes before the rebuild."""
-    return session.site.may_have_older_data() and read_record(session) is None
+    site = session.site
+    return isinstance(site, AssignsVolumes) and site.may_have_older_data() and read_record(session) is None
 
 
 def _has_saved_proof(session: Session, backup: BackupSet) -> bool:

@@ -76,9 +76,9 @@ def read_rooms(session: Session, seats: Sequence[Seat], transport: Transport) ->
     """Return the memory of the servers as they are now."""
     infos = {seat: read_info(transport, seat) for seat in seats}
     loads = {seat: ServerLoad.of(info) for seat, info in infos.items()}
-    free, pods = free_memory(session, loads), session.environment.spec.kubernetes
+    free, own = free_memory(session, loads), session.environment.spec.own_memory
     return {
-        seat: Room(loads[seat].memory, number(info, "maxmemory"), seat.name if pods else seat.host, free.get(seat))
+        seat: Room(loads[seat].memory, number(info, "maxmemory"), seat.name if own else seat.host, free.get(seat))
         for seat, info in infos.items()
     }
 

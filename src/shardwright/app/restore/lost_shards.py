@@ -16,7 +16,7 @@ from shardwright.app.executor import execute
 from shardwright.app.restore.keys import require_room
 from shardwright.app.restore.lost_export import give_up_lost_export
 from shardwright.app.restore.lost_keys import LostKeys, snapshots_for
-from shardwright.app.restore.planned_servers import planned_rooms, planned_targets
+from shardwright.app.restore.planned_servers import known_hosts, planned_rooms, planned_targets
 from shardwright.app.restore.preflight import require_consent, require_copyable, require_fit, require_format
 from shardwright.app.restore.source import open_backup
 from shardwright.app.session import Session
@@ -115,7 +115,7 @@ def _require_possible(session: Session, source: SetReader) -> None:
     missing = [seat for seat in topology.nodes if seat not in state.nodes]
     shards = [ShardState("", slots, 0, seat, ()) for slots, seat in zip(lost, missing, strict=False)]
     if snapshots := snapshots_for(source, shards):
-        hosts = session.site.resources()
+        hosts = known_hosts(session.site)
         targets = planned_targets(session.environment, hosts)
         require_fit(source, snapshots, targets)
         require_room(session, snapshots, shards, planned_rooms(session.environment, hosts))

@@ -7,6 +7,7 @@ from contextlib import suppress
 
 from shardwright.app.environment import Environment
 from shardwright.app.restore.seeds import seeds_of
+from shardwright.app.site import KeepsLook, Site
 from shardwright.backups.restore_hazards import Room
 from shardwright.backups.restore_target import RestoreTarget
 from shardwright.engines import Version, VersionRange
@@ -19,9 +20,14 @@ from shardwright.platforms.hosts.bundle.lookup import facts_for
 from shardwright.spec.model import ClusterSpec, Product
 
 Hosts = Mapping[str, HostResources]
-"""See `Site.resources`."""
+"""See `KeepsLook.resources`."""
 _VECTOR_SETS = Version(8, 0)
 """Since this version, Redis has a module built in."""
+
+
+def known_hosts(site: Site) -> Hosts:
+    """Return what the last look has found on the hosts; empty if it is not known yet where the servers will run."""
+    return site.resources() if isinstance(site, KeepsLook) else {}
 
 
 def planned_targets(environment: Environment, hosts: Hosts) -> list[RestoreTarget]:
@@ -48,10 +54,10 @@ def planned_shards(environment: Environment) -> list[ShardState]:
 
 def planned_rooms(environment: Environment, hosts: Hosts) -> dict[Seat, Room]:
     """Return the memory of each server, as if it were empty."""
-    pods, seats = environment.spec.kubernetes, environment.servers.nodes
+    own, seats = environment.spec.own_memory, environment.servers.nodes
     limits = {seat: bytes_of(environment.spec.on_host(seat.host).setting("maxmemory", "0")) or 0 for seat in seats}
-    if pods is not None:
-        return {seat: Room(0, limits[seat], seat.name, pods.memory or None) for seat in seats}
+    if own is not None:
+        return {seat: Room(0, limits[seat], seat.name, own.limit or None) for seat in seats}
     free = {name: host.memory for name, host in hosts.items() if host.memory}
     return {seat: Room(0, limits[seat], seat.host, free.get(seat.host)) for seat in seats}
 

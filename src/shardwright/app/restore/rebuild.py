@@ -18,7 +18,7 @@ from shardwright.app.restore.earlier_rebuild import passed_over
 from shardwright.app.restore.filling import SECONDS, fill
 from shardwright.app.restore.keys import require_room
 from shardwright.app.restore.lost_export import give_up_lost_export
-from shardwright.app.restore.planned_servers import Hosts, planned_rooms, planned_shards, planned_targets
+from shardwright.app.restore.planned_servers import Hosts, known_hosts, planned_rooms, planned_shards, planned_targets
 from shardwright.app.restore.preflight import require_copyable, require_fit
 from shardwright.app.restore.seed_boot import NO_FILES, memory_obstacle, obstacle, way
 from shardwright.app.restore.seed_transfer import likely_readers, route
@@ -46,9 +46,9 @@ def rebuild(session: Session) -> None:
     session.take_lock()
     give_up_lost_export(session, lambda: deploy.require_possible({}))  # the hosts can't be inspected before
     restoring = closed(session.environment)
-    session.site.look()
+    session.look()
     if damaged := damaged_files(session):
-        deploy.require_possible(session.site.resources())
+        deploy.require_possible(known_hosts(session.site))
         check_deferred(deploy.source, deploy.source.backup.shards, session.progress)
         give_up(session, damaged)
     if finding := passed_over(session, deploy.source):
@@ -69,9 +69,9 @@ def preview_rebuild(session: Session) -> None:
     deploy = _Rebuild(session, wanted=session.environment, source=source)
     restoring = closed(session.environment)
     with suppress(ObservationError):  # the preview says which hosts it can't look at
-        session.site.look()
+        session.look()
         if damaged := damaged_files(session):
-            way_in = deploy.require_possible(session.site.resources())
+            way_in = deploy.require_possible(known_hosts(session.site))
             session.notes += [f"would {step}" for step in damaged]
             session.notes.append(f"would restore {source.folder}: {source.backup}; {way_in}")
             session.pending = True
@@ -84,7 +84,7 @@ def preview_rebuild(session: Session) -> None:
     session.site.use(restoring)
     text = f"would restore {source.folder}: {source.backup}"
     if preview_places(session) and _needs_backup(session):
-        text += f"; {deploy.require_possible(session.site.resources())}"
+        text += f"; {deploy.require_possible(known_hosts(session.site))}"
     session.notes += (text, *expiry_notes(source.backup.expiring))
 
 
@@ -101,8 +101,8 @@ def _open(session: Session) -> SetReader:
     Nothing is gained by that for pods, or servers on this machine. And if the run may give up an export, the backup must be
     known to be whole before that.
     """
-    spec = session.environment.spec
-    remote = spec.kubernetes is None and all(host.connect != "@local" for host in spec.hosts)
+    hosts = session.environment.spec.server_hosts
+    remote = bool(hosts) and all(host.connect != "@local" for host in hosts)
     return open_backup(session, defer=remote and not session.request.remount)
 
 
@@ -126,7 +126,7 @@ class _Rebuild(Deploy):
             return
         # Members may use the new password already. One that started from a closed file again would refuse them.
         if not self._has_let_clients_in():
-            self.require_possible(session.site.resources())
+            self.require_possible(known_hosts(session.site))
             if self._discard_unloaded_snapshots():
                 self.inspect()
             self.prepare()
@@ -182,7 +182,7 @@ class _Rebuild(Deploy):
     def _has_let_clients_in(self) -> bool:
         """Whether an interrupted run has given a server on a host the password of `cluster.yml`."""
         session, spec = self.session, self.wanted.spec
-        if spec.kubernetes is not None:  # pods must exist before they can be asked
+        if not session.environment.declares_addresses:  # the servers must exist before they can be asked
             return False
         _, unfinished = session.site.data()
         if not unfinished:
@@ -227,7 +227,8 @@ def damaged_files(session: Session) -> tuple[SetAside, ...]:
         PlanError: ``hazard-not-allowed``.
     """
     found, unfinished = session.site.data()
-    if not found or unfinished or session.environment.spec.kubernetes is not None:
+    # If the platform keeps starting damaged servers, it is a deploy that moves their files aside.
+    if not found or unfinished or session.environment.spec.platform.keeps_starting:
         return ()
     servers = session.environment.servers
     seats = staying_servers(servers)

@@ -22,14 +22,14 @@ class Survey:
     Attributes:
         shards: one for each shard of a cluster; at most one under Sentinels.
         sharded: whether it is a cluster.
-        in_pods: whether Kubernetes starts the servers.
+        keeps_starting: whether the platform starts each server that is down, as Kubernetes does.
         is_cache: whether the servers load no files.
         is_final: whether the servers start next. Until then, a shard with a disk that is not ready stays undecided.
     """
 
     shards: Sequence[ShardSurvey]
     sharded: bool = True
-    in_pods: bool = False
+    keeps_starting: bool = False
     is_cache: bool = False
     is_final: bool = False
 

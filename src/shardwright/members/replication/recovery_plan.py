@@ -168,14 +168,14 @@ def _rescue(
     if cut_off is not None and consents.may_discard:
         phases.append(KeepPrimary())
     # The run fails before its proof. So it says what matters more than the missing hosts.
-    if recoveries and consents.may_discard and not all_answer and not survey.in_pods:
+    if recoveries and consents.may_discard and not all_answer and not survey.keeps_starting:
         phases.append(AwaitService(is_chosen=bool(phases)))
 
     # Nobody should choose between copies while a better one may be out of sight.
     in_sight = [one for one in down if all_answer or not any(member.unknown for member in one.shard.members)]
     refusal = refusals.with_choice(Refusal(obstacle), in_sight, is_only_way=all_answer)
     refusal = refusals.with_takeover(refusal, unallowed, is_only_way=all_answer)
-    refusal = refusals.with_damage(refusal, recoveries, in_pods=survey.in_pods)
+    refusal = refusals.with_damage(refusal, recoveries, keeps_starting=survey.keeps_starting)
     if cut_off is not None and not consents.may_discard:
         refusal = refusals.with_kept_primary(refusal, cut_off)
     return RecoveryPlan(at_once=tuple(phases), refusal=refusal, ends_obstacle=ends_obstacle)
@@ -187,7 +187,7 @@ def _kept_down(recoveries: Sequence[Recovery], survey: Survey) -> list[Recovery]
     for recovery in recoveries:
         if recovery.leader is not None and not recovery.leader.running and not recovery.is_pending:
             stopped.append(recovery)
-    if survey.in_pods:
+    if survey.keeps_starting:
         # Kubernetes starts each pod. Only a guard that waits keeps a server down.
         return [recovery for recovery in stopped if recovery.awaited and recovery.shard.primary.waiting]
     # One silent host ends the run before it starts any server, also those of other shards.
@@ -278,7 +278,7 @@ def _must_tell_guard(recovery: Recovery, survey: Survey, consents: Consents) -> 
     if any(member.heard or (member.position and not member.follows) for member in replicas):
         return False
     # The guards of earlier releases leave the choice to the Sentinels, which can't compare restarted replicas.
-    faces_sentinels = not survey.sharded and not survey.in_pods
+    faces_sentinels = not survey.sharded and not survey.keeps_starting
     return bool(primary.waiting) or (faces_sentinels and bool(recovery.outdated))
 
 

@@ -94,7 +94,7 @@ def with_takeover(refusal: Refusal, shards: Sequence[Recovery], *, is_only_way: 
     return replace(_with_offer(refusal, offer, message, is_only_way=is_only_way), stale=_stale(shards))
 
 
-def with_damage(refusal: Refusal, recoveries: Sequence[Recovery], *, in_pods: bool) -> Refusal:
+def with_damage(refusal: Refusal, recoveries: Sequence[Recovery], *, keeps_starting: bool) -> Refusal:
     """If all copies of a shard are damaged, offer the way past them as the last resort."""
     lines = ""
     slots = SlotSet()
@@ -108,7 +108,7 @@ def with_damage(refusal: Refusal, recoveries: Sequence[Recovery], *, in_pods: bo
         f"{refusal.error.message}\nthese servers have the only copies of their shards, and can't read them:{lines}"
     )
     error = refusal.error.amended(message=message, offers_consent=True)
-    if in_pods:
+    if keeps_starting:
         offer = (
             "As a last resort, the damaged servers can start without keys, so that you can restore a backup, or copy the "
             f"files from /data/PORT/aside and repair them. If that is what you want: --data allow={HazardKind.LOSES_SHARD}"

@@ -120,6 +120,7 @@ def section_of(draft: Draft) -> KubernetesSpec | None:
         pod=tuple((name, json.dumps(value, sort_keys=True)) for name, value in pod.items()),
         affinity=json.dumps(section.affinity.model_dump(exclude_defaults=True), sort_keys=True),
         max_unavailable=section.podDisruptionBudget.maxUnavailable,
+        memory_request=bytes_of_quantity(str(section.resources.requests.get("memory", ""))),
         resources=json.dumps(section.resources.model_dump(exclude_unset=True), sort_keys=True),
         sidecar_resources=json.dumps(section.sidecarResources.model_dump(exclude_unset=True), sort_keys=True),
         memory=_limit(section),

@@ -58,10 +58,30 @@ class Mode(StrEnum):
 
 
 class Platform(StrEnum):
-    """Where the servers run: on VMs, bare metal or this machine; or in pods."""
+    """Where the servers run: on VMs, bare metal or this machine; or in pods. Use cases ask only for its properties."""
 
     HOSTS = "hosts"
     KUBERNETES = "kubernetes"
+
+    @property
+    def keeps_starting(self) -> bool:
+        """Whether it starts each server that is down again and again, even if the files of that server are damaged."""
+        return self is Platform.KUBERNETES
+
+    @property
+    def changes_ports_live(self) -> bool:
+        """Whether running servers can get other ports, and turn TLS on or off."""
+        return self is Platform.HOSTS
+
+    @property
+    def shows_disks(self) -> bool:
+        """Whether each look shows the files aside. If not, a start since the last record of keys calls for a survey."""
+        return self is Platform.HOSTS
+
+    @property
+    def drill_verb(self) -> str:
+        """The words for what a drill does to its target."""
+        return "break" if self is Platform.HOSTS else "delete pods by force:"
 
 
 class ServiceManager(StrEnum):
@@ -440,6 +460,7 @@ class KubernetesSpec:
         resources: resources of the server's container, as JSON text.
         sidecar_resources: resources of each other container, as JSON text.
         memory: memory limit of a container in bytes; 0 for none.
+        memory_request: the bytes that it requests; 0 for none.
         heal_after: seconds after which the members of a silent node get new volumes on other nodes; 0 for never.
         retire_after: the same for members that wait for their local volumes on a drained node.
         cluster_domain: what the full DNS names of Services end with.
@@ -473,6 +494,7 @@ class KubernetesSpec:
     resources: str = "{}"
     sidecar_resources: str = "{}"
     memory: int = 0
+    memory_request: int = 0
     heal_after: int = 0
     retire_after: int = 0
     cluster_domain: str = "cluster.local"
@@ -505,6 +527,14 @@ class SentinelSpec:
     down_after: int
     failover_timeout: int
     parallel_syncs: int = 1
+
+
+@frozen
+class OwnMemory:
+    """The bytes that one server may use at most, and those that are reserved for it; 0 for none."""
+
+    limit: int
+    request: int
 
 
 @frozen
@@ -556,6 +586,17 @@ class ClusterSpec:
     def nodes_wanted(self) -> int:
         """Number of servers: each shard has one primary and `replicas` replicas."""
         return self.shards * (1 + self.replicas)
+
+    @property
+    def server_hosts(self) -> tuple[HostSpec, ...]:
+        """The hosts on which servers and their disks are installed. The nodes of pods are not among them."""
+        return self.hosts if self.kubernetes is None else ()
+
+    @property
+    def own_memory(self) -> OwnMemory | None:
+        """The memory that each server has to itself; None if the servers of a host share its memory."""
+        pods = self.kubernetes
+        return OwnMemory(pods.memory, pods.memory_request) if pods is not None else None
 
     @property
     def is_plain_cache(self) -> bool:

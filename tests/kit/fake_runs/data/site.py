@@ -126,16 +126,13 @@ class FakeSeedFiles:
 class RebuildSite(FakeSite):
     """Hosts that a rebuild can fill."""
 
-    data, may_have_older_data = HostSite.data, HostSite.may_have_older_data
+    data = HostSite.data
 
     def use(self, environment: Environment) -> None:
         environment, inspections = _RENDERED.setdefault(environment.spec, environment), self.included
         self.__init__(self.hosts, environment, self.effects)
         self.included = inspections
         self.session.use(environment, self.session.platform)
-
-    def resources(self) -> dict:
-        return {}
 
     def seed_files(self) -> FakeSeedFiles:
         return FakeSeedFiles(self)

@@ -61,7 +61,7 @@ class TlsChange:
         writes_files: whether the same run updates the servers' files. If not, nothing is changed.
         before_switch: lets the hosts finish the switch of the cluster bus if this run does not.
         after_switch: writes the files that had to wait for the switch of the cluster bus.
-        renew_on_hosts: see `Site.renew_bus`. Without it, the commands go through the transport.
+        renew_on_hosts: see `SwitchesBus.renew_bus`. Without it, the commands go through the transport.
     """
 
     transport: Transport
