@@ -23,7 +23,7 @@ from shardwright.members.replication.survey import Absence, Member, ShardSurvey
 from shardwright.model.disk import Position, Start
 from shardwright.model.run import Command
 from shardwright.platforms.kubernetes.control.client.api import Api
-from shardwright.platforms.kubernetes.control.failures.lost_nodes import lost_members
+from shardwright.platforms.kubernetes.control.failures.lost_nodes import lost_members, missing_fence
 from shardwright.platforms.kubernetes.control.platform import KubernetesPlatform
 from shardwright.platforms.kubernetes.control.pods.watch_pods import read_pods
 from shardwright.platforms.kubernetes.control.storage.volumes import read_claims
@@ -175,13 +175,45 @@ def test_a_deploy_right_after_a_failover_waits_until_the_old_primary_counts_as_f
 
 
 @pytest.mark.parametrize(
-    ("first", "link_age", "deleted"), [(FENCED, 100, GIVEN_UP), (FENCED, 160, RELEASED), (OVERDUE, 160, [])]
+    ("first", "link_age", "deleted"),
+    [(FENCED, 100, GIVEN_UP), (FENCED, 160, RELEASED), (OVERDUE, 100, GIVEN_UP), (OVERDUE, 160, [])],
 )
 def test_a_skipped_member_is_still_replaced_and_in_doubt_keeps_its_volume(there, monkeypatch, first, link_age, deleted):
     monkeypatch.setattr(healing, "link_age", lambda *_: link_age)
     world = World(there, first)
     world.platform.skipped = lambda: {LOST}
     assert world.heal(shard()) == (deleted, "")
+
+
+@pytest.mark.parametrize(("first", "volume"), [(SILENT, LOCAL), (SILENT, NETWORK), (None, LOCAL)])
+def test_to_skip_a_member_is_no_fence(there, monkeypatch, first, volume):
+    monkeypatch.setattr(healing, "link_age", lambda *_: 100)
+    world = World(there, first, volume)
+    world.platform.skipped = lambda: {LOST}
+    deleted, refusal = world.heal(shard())
+    assert deleted == []
+    assert refusal == ""
+
+
+@pytest.mark.parametrize(
+    ("first", "place", "moment"),
+    [
+        (SILENT, "n1", "at 2030-01-01 00:09:00 UTC"),
+        (None, "", "at 2030-01-01 00:09:00 UTC"),
+        (None, "n1", "600 s after Kubernetes has removed the old pods"),
+    ],
+)
+def test_the_question_for_a_fence_says_when_heal_after_answers_it(there, first, place, moment):
+    refusal = missing_fence(World(there, first, place=place).lost())
+    assert f"kubernetes.healAfter passes {moment}" in refusal.message
+
+
+@pytest.mark.parametrize("fields", [{"heal_after": 0}, {"export": "nfs-1:/export"}])
+def test_it_promises_no_healing_that_will_not_come(there, fields):
+    world = World(there, SILENT)
+    spec = world.environment.spec
+    world.environment = replace(world.environment, spec=replace(spec, kubernetes=replace(spec.kubernetes, **fields)))
+    assert "healAfter" not in missing_fence(world.lost()).message
 
 
 def test_no_surplus_pod_is_deleted_while_a_member_is_skipped(there):

@@ -212,7 +212,9 @@ class Replacement(Job[HealingStep]):
 
     def _for_overdue(self) -> list[HealingStep]:
         """Replace all members of a node, or none: no deploy could let the new ones join while another is left."""
-        overdue = [(member, self._judge(member)) for member in self.rollout.lost if member.may_run]
+        # To skip a member is no fence, so a skipped one is here before its time is up.
+        early = Verdict(obstacle="its time is not up")
+        overdue = [(one, self._judge(one) if one.overdue else early) for one in self.rollout.lost if one.may_run]
         obstacles = {}
         for member, verdict in overdue:
             no_vote = "" if verdict.serves else "no vote has replaced it as the primary"

@@ -12,7 +12,7 @@ from __future__ import annotations
 import math
 import time
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
-from datetime import datetime
+from datetime import UTC, datetime, timedelta
 
 from shardwright.errors import PlanError
 from shardwright.model.consent import missing_consent
@@ -65,6 +65,7 @@ class LostMember:
         fenced: whether the node is known to be off.
         overdue: whether it has been lost for as long as `kubernetes.healAfter` or `retireAfter` says.
         retiring: whether `retireAfter` applies to it, now or later.
+        heal_after: the seconds of `healAfter`; 0 if that can't give it a new volume.
     """
 
     name: str
@@ -75,6 +76,7 @@ class LostMember:
     fenced: bool
     overdue: bool
     retiring: bool = False
+    heal_after: int = 0
 
     @property
     def may_run(self) -> bool:
@@ -132,7 +134,9 @@ def lost_members(
             fenced = node.out_of_service or HazardKind.FENCES_NODE in allowed
             overdue = overdue or _has_lasted(node.since, pods_of(spec).heal_after)
         bound = claim if claim is not None and claim["spec"].get("volumeName") else None
-        members.append(LostMember(name, node, pod if place else None, bound, stranded, fenced, overdue, retiring))
+        heal_after = pods_of(spec).heal_after if pods_of(spec).export is None else 0
+        held = pod if place else None
+        members.append(LostMember(name, node, held, bound, stranded, fenced, overdue, retiring, heal_after))
     return members
 
 
@@ -175,19 +179,34 @@ def release_text(member: LostMember) -> str:
 
 def _fence_hazards(members: Collection[LostMember], obstacles: Mapping[str, str]) -> Iterator[Hazard]:
     for node in {member.node.name: member.node for member in members}.values():
-        names = ", ".join(member.name for member in members if member.node.name == node.name)
+        on_node = [member for member in members if member.node.name == node.name]
+        names = ", ".join(member.name for member in on_node)
         text = (
             f"node {node.name} {node.state}. If it is only cut off, {names} still runs there and writes to its volume"
         )
         if node.name in obstacles:
             text += f". kubernetes.healAfter and retireAfter do not apply: {obstacles[node.name]}"
-        elif all(member.retiring for member in members if member.node.name == node.name):
+        elif all(member.retiring for member in on_node):
             text += ". If you have drained it, just wait until kubernetes.retireAfter has passed"
+        elif all(member.heal_after for member in on_node):
+            text += (
+                f". kubernetes.healAfter passes {_healing_time(on_node)}. A deploy then needs no consent, if other "
+                "members have their data and have taken over"
+            )
         if node.deleted:
             text += ". Make sure that the machine is off"
         else:
             text += f". Wait until the node is back; or turn the machine off, and say so:  {taint_command(node.name)}"
         yield Hazard(HazardKind.FENCES_NODE, node.name, text)
+
+
+def _healing_time(members: Sequence[LostMember]) -> str:
+    """When the last of these members is overdue. A deleted node has no time, so their next pods start the count."""
+    seconds = members[0].heal_after
+    if not all(member.node.since for member in members):
+        return f"{seconds} s after Kubernetes has removed the old pods, which takes about a minute"
+    latest = max(datetime.fromisoformat(member.node.since) for member in members)
+    return f"at {(latest + timedelta(seconds=seconds)).astimezone(UTC):%Y-%m-%d %H:%M:%S} UTC"
 
 
 def _lost_among(nodes: Iterable[Object]) -> dict[str, LostNode]:
