@@ -10,11 +10,31 @@
 {{- if or $claim.name $claim.size }}{{ $claim.name | default (print (include "shardwright.cluster" .) "-backup") }}{{ end -}}
 {{- end -}}
 
+{{/*
+The items with only the last one for each value of a field, as JSON. Takes field and items. An item takes the place of the one
+that it replaces, unless it may refer to the variables in between: Kubernetes expands only earlier ones.
+*/}}
+{{- define "shardwright.lastOfEach" -}}
+{{- $keys := list -}}
+{{- $last := dict -}}
+{{- range $item := .items -}}
+  {{- $key := toString (get $item $.field) -}}
+  {{- if contains "$(" (toString $item.value) }}{{ $keys = without $keys $key }}{{ end -}}
+  {{- if not (has $key $keys) }}{{ $keys = append $keys $key }}{{ end -}}
+  {{- $_ := set $last $key $item -}}
+{{- end -}}
+{{- $items := list -}}
+{{- range $keys }}{{ $items = append $items (get $last .) }}{{ end -}}
+{{- toJson $items -}}
+{{- end -}}
+
 {{/* The user's volumes and mounts for the jobs, with the claim, as JSON. */}}
 {{- define "shardwright.jobStorage" -}}
 {{- $volumes := concat (.Values.volumes | default list) ((.Values.backups).volumes | default list) -}}
+{{- $volumes = include "shardwright.lastOfEach" (dict "field" "name" "items" $volumes) | fromJsonArray -}}
 {{- $volumes = include "shardwright.withSecretNames" (dict "root" . "items" $volumes) | fromJsonArray -}}
 {{- $mounts := concat (.Values.volumeMounts | default list) ((.Values.backups).volumeMounts | default list) -}}
+{{- $mounts = include "shardwright.lastOfEach" (dict "field" "mountPath" "items" $mounts) | fromJsonArray -}}
 {{- with include "shardwright.claim" . -}}
   {{- $to := include "shardwright.directoryOf" (($.Values.cluster.backup).to | default "") -}}
   {{- $from := include "shardwright.directoryOf" (($.Values.restore).from | default "") -}}
@@ -99,12 +119,14 @@ app.kubernetes.io/component: backup
   {{- $env = append $env (dict "name" "SHARDWRIGHT_ENGINE_COPY" "value" "/shardwright-engine") -}}
   {{- $mounts = append $mounts (dict "name" "shardwright-engine" "mountPath" "/shardwright-engine" "readOnly" true) -}}
 {{- end -}}
+{{- $env = concat $env ($values.env | default list) ($own.env | default list) -}}
+{{- $env = include "shardwright.lastOfEach" (dict "field" "name" "items" $env) | fromJsonArray -}}
 name: {{ .name }}
 image: {{ include "shardwright.image" (dict "root" .root "image" $values.image) | quote }}
 imagePullPolicy: {{ $values.imagePullPolicy }}
 command: {{ toJson .command }}
 workingDir: /tmp
-env: {{ include "shardwright.withSecretNames" (dict "root" .root "items" (concat $env ($values.env | default list) ($own.env | default list))) }}
+env: {{ include "shardwright.withSecretNames" (dict "root" .root "items" $env) }}
 {{- with concat ($values.envFrom | default list) ($own.envFrom | default list) }}
 envFrom: {{ include "shardwright.withSecretNames" (dict "root" $.root "items" .) }}
 {{- end }}

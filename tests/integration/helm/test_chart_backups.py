@@ -65,6 +65,41 @@ def test_only_a_place_that_outlives_a_pod_gets_cron_jobs(values: tuple[str, ...]
     assert "persistentVolumeClaim" not in json.dumps(of_kind(objects, "Deployment"))
 
 
+def job_container(values: dict) -> tuple[dict, dict]:
+    """The pod of the backup job and its container."""
+    cron_job = of_kind(rendered(to("restic:"), json.dumps(values)), "CronJob")[0]
+    pod = pod_template(cron_job)["spec"]
+    return pod, pod["containers"][0]
+
+
+@pytest.mark.parametrize(
+    ("shared", "own", "wanted"),
+    [
+        ("A=1 B=2", "A=3", "A=3 B=2"),
+        ("A=1 B=$(A)", "A=3", "A=3 B=$(A)"),
+        # Kubernetes expands only the variables that come earlier.
+        ("A=1 B=2", "C=3 A=$(C)", "B=2 C=3 A=$(C)"),
+    ],
+)
+def test_a_variable_of_the_jobs_replaces_that_of_the_reconciler(shared: str, own: str, wanted: str) -> None:
+    def variables(text: str) -> list[dict]:
+        return [{"name": word[0], "value": word[2:]} for word in text.split()]
+
+    _, container = job_container({"env": variables(shared), "backups": {"env": variables(own)}})
+    assert [one for one in container["env"] if len(one["name"]) == 1] == variables(wanted)
+
+
+def test_a_volume_and_a_mount_of_the_jobs_replace_those_of_the_reconciler() -> None:
+    def storage(secret: str, *, read_only: bool) -> dict:
+        mount = {"name": "keys", "mountPath": "/keys", "readOnly": read_only}
+        return {"volumes": [{"name": "keys", "secret": {"secretName": secret}}], "volumeMounts": [mount]}
+
+    own = storage("own", read_only=True)
+    pod, container = job_container({**storage("shared", read_only=False), "backups": own})
+    assert [one for one in pod["volumes"] if one["name"] == "keys"] == own["volumes"]
+    assert [one for one in container["volumeMounts"] if one["name"] == "keys"] == own["volumeMounts"]
+
+
 @pytest.mark.parametrize(
     "times", ["", 'schedule: hourly, at: "09:08", drill: daily', 'schedule: weekly, at: "23:45", drill: hourly']
 )
