@@ -22,6 +22,7 @@ from shardwright.platforms.kubernetes.control.records.reconciler_status import (
     note_chart,
     require_status,
 )
+from shardwright.platforms.kubernetes.control.rollout.stopped_sets import SetState
 from shardwright.platforms.kubernetes.pods import PodState
 
 STATUS = "/api/v1/namespaces/pods/configmaps/cache-status"
@@ -266,3 +267,31 @@ def test_only_a_new_release_ends_the_pause_of_a_removal(bench, removes, user, pa
     bench.user = None if user is None else bench.user | user
     note_chart(bench.api, "cache", bench.status())
     assert bench.status().paused is paused
+
+
+def sets_of(pods, *, stopped=False):
+    return [SetState(f"cache-{shard}", shard, range(pods), 2, None, stopped, False) for shard in "ab"]
+
+
+def test_each_scaling_to_zero_gets_one_event_however_often_the_deploy_is_tried(bench):
+    for pods in (2, 0, 0, 2, 0):
+        bench.reporter.deploy_finds(bench.status(), sets_of(pods), "shop")
+    assert bench.reasons == ["ScaledDown", "ScaledDown"]
+    _, message = bench.events[0]
+    assert "cache-a, cache-b" in message
+    assert "  shardwright stop shop --allow stops-servers  " in message
+    assert message.endswith("kubectl annotate -n pods configmap cache-status shardwright/paused=true")
+
+
+def test_a_stop_is_not_taken_for_a_scaling(bench):
+    bench.reporter.deploy_finds(bench.status(), sets_of(0, stopped=True), "shop")
+    assert bench.events == []
+
+
+def test_a_user_of_helm_is_told_to_stop_the_servers_from_the_pod_of_the_reconciler(bench):
+    reporter = Reporter(bench.api, "cache", bench.vitals, lambda _: None, mounted=True)
+    reporter.deploy_finds(replace(bench.status(), of_chart=True), sets_of(0), "/etc/shardwright")
+    command = (
+        "kubectl exec -n pods deployment/cache-reconciler -- shardwright stop /etc/shardwright --allow stops-servers"
+    )
+    assert f"  {command}  " in bench.events[0][1]

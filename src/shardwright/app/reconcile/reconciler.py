@@ -48,6 +48,7 @@ from shardwright.platforms.kubernetes.control.records.reconciler_status import (
 from shardwright.platforms.kubernetes.control.records.stored_ca import store_new_ca
 from shardwright.platforms.kubernetes.control.rollout.outdated_pods import is_restart_requested, pending_revisions
 from shardwright.platforms.kubernetes.control.rollout.renamed_release import note_release, refuse_renamed
+from shardwright.platforms.kubernetes.control.rollout.stopped_sets import read_sets
 from shardwright.platforms.kubernetes.control.storage.volumes import read_claims
 from shardwright.ports import Clock
 
@@ -275,6 +276,7 @@ class Reconciler:
         store_new_ca(self.api, environment.spec)
         self._observer.environment = environment
         self._nodes.deploy_begins()
+        self._reporter.deploy_finds(self._status, read_sets(self.api, self.cluster), environment.place)
         progress = self.new_progress()
 
         show_wait = spaced(self._reporter.waiting, self.clock.now, SHOW_WAIT_EVERY)

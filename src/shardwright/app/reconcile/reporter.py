@@ -18,10 +18,11 @@ from shardwright.app.reconcile.outages import Outages
 from shardwright.app.reconcile.sign_off import removal_hint
 from shardwright.errors import ShardwrightError
 from shardwright.model.frozen import frozen
+from shardwright.model.hazard_kind import HazardKind
 from shardwright.model.option_words import Wording, for_helm, for_reconciler
 from shardwright.model.progress import ProgressEvent
 from shardwright.model.report import Finding
-from shardwright.model.wording import count
+from shardwright.model.wording import count, listed
 from shardwright.platforms.kubernetes.control.client.api import Api
 from shardwright.platforms.kubernetes.control.records.reconciler_status import (
     ReconcilePhase,
@@ -30,6 +31,7 @@ from shardwright.platforms.kubernetes.control.records.reconciler_status import (
     write_event,
     write_status,
 )
+from shardwright.platforms.kubernetes.control.rollout.stopped_sets import SetState
 from shardwright.spec.schema.json_schema import section_fields
 
 NAMED_CHANGES = 5
@@ -65,6 +67,7 @@ class Reporter:
         self._last_news: tuple[str, ...] = ()
         self._last_changes: tuple[str, ...] = ()
         self._last_warnings: frozenset[str] = frozenset()
+        self._had_empty_sets = False
 
     def watch(self, status: ReconcilerStatus, version: str, faults: Sequence[Finding]) -> bool:
         """Report the members that have stayed down. Returns whether a proof has ended with that.
@@ -127,6 +130,21 @@ class Reporter:
             hint = removal_hint(self._api.namespace, self._cluster)
         with suppress(ShardwrightError):
             self._show(ReconcilePhase.STOPPED, message, hint=hint)
+
+    def deploy_finds(self, status: ReconcilerStatus, sets: Sequence[SetState], place: str) -> None:
+        """Before a deploy of the spec at `place`: if it will undo a scaling to 0, say once how to keep the servers down."""
+        is_stopped = any(one.stopped for one in sets)  # then the deploy is refused
+        empty = [] if is_stopped else [one.name for one in sets if not one.ordinals]
+        if empty and not self._had_empty_sets:
+            stop = self._wording(status, "")(f"shardwright stop {place} --allow {HazardKind.STOPS_SERVERS}")
+            message = (
+                f"somebody has scaled {listed(empty, 3)} to 0; the reconciler starts the pods again. To keep them down, "
+                f"run:  {stop}  Or pause the reconciler before you scale:  "
+                f"{pause_command(self._api, self._cluster, paused=True)}"
+            )
+            self._log(message)
+            self.event(status, "ScaledDown", message, warning=True)
+        self._had_empty_sets = bool(empty)
 
     def postponed(self, why: str) -> None:
         """Note a deploy that gave way."""
