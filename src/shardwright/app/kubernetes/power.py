@@ -5,7 +5,6 @@ from __future__ import annotations
 from collections.abc import Callable, Collection, Iterator, Sequence
 from dataclasses import field
 
-from shardwright.app.kubernetes.reserved_nodes import reserved_nodes
 from shardwright.app.session import Session
 from shardwright.errors import ApplyError, ObservationError, PlanError
 from shardwright.members.settings.server_configuration import STOP_SECONDS
@@ -19,6 +18,7 @@ from shardwright.platforms.kubernetes.control.pods.last_saves import last_saves
 from shardwright.platforms.kubernetes.control.pods.pod_ends import PodEnds
 from shardwright.platforms.kubernetes.control.pods.watch_pods import read_pods
 from shardwright.platforms.kubernetes.control.rollout.stopped_sets import SetState, read_sets, release, scale
+from shardwright.platforms.kubernetes.control.storage.reserved_nodes import NodeReservations
 from shardwright.platforms.kubernetes.manifests import pods_of, wanted_members
 from shardwright.platforms.kubernetes.pods import PodState
 from shardwright.waiting import Wait
@@ -128,7 +128,9 @@ class PodPower:
         self._done.update(names)
         sets = self._sets_to_start()
         members = [found.pod(n) for found in sets for n in range(self._members(found))]
-        with reserved_nodes(self.platform, members, names):
+        platform = self.platform
+        reservations = NodeReservations(platform.api, platform.clock, platform.spec, platform.progress)
+        with reservations.for_pods(members, names, platform.pod_template):
             for found in sets:
                 ordinals = {*found.ordinals, *(n for n in range(self._members(found)) if found.pod(n) in self._done)}
                 if any(found.pod(n) in names for n in ordinals.difference(found.ordinals)):
