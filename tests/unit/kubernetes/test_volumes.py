@@ -6,7 +6,7 @@ from dataclasses import replace
 import pytest
 from tests.unit.kubernetes.deployments import POD, environment
 
-from shardwright.platforms.kubernetes.control.storage.reserved_nodes import repelled_pods
+from shardwright.platforms.kubernetes.control.rollout.reserved_nodes import repelled_pods
 from shardwright.platforms.kubernetes.control.storage.volumes import changed_claims, larger_claims
 from shardwright.platforms.kubernetes.disk_pod import disk_set
 from shardwright.platforms.kubernetes.manifests import manifests, wanted_members
