@@ -71,3 +71,21 @@ def test_stranded_replicas_are_named_and_upgraded_one_by_one(made: Lab) -> None:
     assert deploy(made, upgrade(made, OLDER)).healthy
     assert [made[number].dbsize() for number in SHARD] == [keys] * 3
     assert_kept(made, pairs)
+
+
+@pytest.mark.long
+def test_no_keys_move_to_a_shard_that_could_not_read_them(made: Lab) -> None:
+    """The target is newer, too, so it would accept the keys. But its older replicas would silently drop them."""
+    assert deploy(made, upgrade(made, NEWER + 1)).healthy
+    fill(made)
+    for number in (NEWER, NEWER + 1):
+        fail_over(made[number])
+    wait_for(lambda: all(linked(made[number]) for number in (PRIMARY, OLDER, PRIMARY + 1, OLDER + 1)))
+    first, second, third = made.topology.shards
+    shards = replace(first, quota=first.quota - 500), replace(second, quota=second.quota + 500), third
+    made.topology = replace(made.topology, shards=shards)
+    keys = [made[number].dbsize() for number in (NEWER, NEWER + 1)]
+
+    with pytest.raises(PlanError, match="engine-older"):
+        made.deploy()
+    assert [made[number].dbsize() for number in (NEWER, NEWER + 1)] == keys

@@ -12,6 +12,8 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence
 
+from shardwright.errors import PlanError
+from shardwright.members.replication.stranded_replicas import can_copy, upgrade_hint
 from shardwright.model.hazard_kind import HazardKind
 from shardwright.model.plan import Hazard, Phase, Until
 from shardwright.model.seat import Seat
@@ -42,7 +44,7 @@ def reshard_phase(
         arriving: slots that nodes get before this phase, when open slots are closed.
 
     Raises:
-        PlanError: ``target-lacks-memory``.
+        PlanError: ``target-lacks-memory``, ``engine-older``.
     """
     owned = _owned(state, assignment, arriving)
     quotas = {assignment.primary_of(shard): shard.quota for shard in topology.shards}
@@ -53,6 +55,7 @@ def reshard_phase(
     evictions = dict(eviction_hazards(found, topology, state))
     importing = can_import_slots(state.views.values())
     steps = tuple(_step(move, state, importing, evicts=move[1] in evictions) for move in found)
+    _require_readers(steps, topology, state)
     phase = Phase("move slots", steps, Until.MOVED, 60.0 + len(state.nodes))
     return phase, (*_hazards(found, topology), *_left_behind(steps, state), *evictions.values())
 
@@ -101,6 +104,26 @@ def _step(move: Move, state: ClusterState, importing: bool, *, evicts: bool) -> 
     imported = importing and has_libraries_of(target, source, state)
     atomic = imported or (moves_atomically(source.view) and moves_atomically(target.view))
     return MigrateSlots(move[0], source.id, move[1], target.id, move[2], atomic, databases(target.view), imported)
+
+
+def _require_readers(steps: Sequence[MigrateSlots], topology: Topology, state: ClusterState) -> None:
+    """Keys move in their source's snapshot format. An older target refuses them, and an older replica skips them."""
+    members = {seat: shard.members for shard in topology.shards for seat in shard.members}
+    for step in steps:
+        source = state.nodes[step.node].view
+        sends_commands = step.atomic and not step.imported  # as Valkey does
+        if sends_commands or not source.keys:
+            continue
+        older = [seat for seat in members[step.target] if not can_copy(state.nodes[seat].view, source)]
+        if not older:
+            continue
+        view = state.nodes[older[0]].view
+        text = (
+            f"slots can't move from {step.node}, which runs {source.product} {source.version}, to {step.target}: "
+            f"{older[0]} runs {view.product} {view.version}, and can't read those keys"
+        )
+        hint = f"take back the change that moves them until the upgrade is done; {upgrade_hint(older, source)}"
+        raise PlanError("engine-older", text, hint=hint)
 
 
 def _hazards(found: Sequence[Move], topology: Topology) -> Iterator[Hazard]:
