@@ -159,6 +159,12 @@ def test_a_host_whose_engine_is_held_back_is_not_rebooted_under_a_newer_primary(
         scene.run()
     assert scene.hosts["host-1"].boots == 0
 
+    scene.hosts["host-1"].offered = NEW  # the hold is released
+    scene.run()
+    assert scene.hosts["host-1"].patches == 2
+    assert {server.version for server in scene.cluster.servers} == {NEW}
+    assert {host.boots for host in scene.hosts.values()} == {1}
+
 
 def test_a_primary_never_hands_over_to_an_older_series() -> None:
     scene = Scene(topology(3, 1), version=OLD)

@@ -326,7 +326,16 @@ class RollingReboot(Job[RebootStep]):
             require_stranded_first(groups, [self._host])
             if (check := self._checks.get(self._host)) is not None:
                 failovers = [step.failover for step in phase.steps if isinstance(step, HandOver)]
-                require_readable(after(groups, failovers), self._host, check.product, check.version)
+                self._require_readable(after(groups, failovers), check)
+
+    def _require_readable(self, groups: Sequence[Group], check: _Check) -> None:
+        try:
+            require_readable(groups, self._host, check.product, check.version)
+        except PlanError:
+            # The command has left the old engine, as under a hold. Once that is gone, the next run must repeat it.
+            if self._turn(self._host) is Turn.PATCHED:
+                self._note(self._host, Turn.WAITING)
+            raise
 
     def _last_copy_hazards(self) -> Iterator[Hazard]:
         supervisor, seats = self.context.supervisor, self._seats
