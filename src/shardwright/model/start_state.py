@@ -33,6 +33,7 @@ class StartState:
         refusal: why it would not start with its new file, unless a deploy has prepared the host; else None.
         oversized: wanted settings that its limit on memory has no room for, until a restart raises that limit.
         lower_limit: its limit on memory after a restart, in bytes, if that is lower than now; else 0.
+        pulls: whether a restart fetches its image again, by a name that may stand for another version by now.
         file: the configuration that its host has now, without secrets; empty for a pod.
     """
 
@@ -51,6 +52,7 @@ class StartState:
     refusal: PlanError | None = None
     oversized: frozenset[str] = frozenset()
     lower_limit: int = 0
+    pulls: bool = False
     file: str = field(default="", repr=False)
 
 

@@ -87,7 +87,9 @@ class RestartNeeds:
     @property
     def same_program(self) -> frozenset[Seat]:
         """The servers that a restart would give the program that they run."""
-        return frozenset(seat for seat, start in self.starts.items() if not start.replaced and not start.old_runner)
+        return frozenset(
+            seat for seat, start in self.starts.items() if not (start.replaced or start.old_runner or start.pulls)
+        )
 
     def only(self, nodes: Collection[str]) -> Self:
         """Limit this to `nodes`, given as text. All other servers count as up to date."""

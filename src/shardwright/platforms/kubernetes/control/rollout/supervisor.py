@@ -73,6 +73,9 @@ class PodSupervisor:
         stale = self._stale(pods)
         claims = read_objects(self._api, "PersistentVolumeClaim", self._cluster)
         losses = claim_losses({claim["metadata"]["name"]: claim for claim in claims})
+        # Pods of one image name can differ only because its tag has moved. A pull then brings the newer version.
+        is_pulled = pods_of(self._spec).pull_policy == "Always" and "@" not in self._image
+        pulls = is_pulled and all(pod.has_image(self._image) for pod in pods)
         for pod in pods:
             if pod.name not in self._places.endpoints:
                 continue
@@ -92,6 +95,7 @@ class PodSupervisor:
                 storage_loss="its pod has no volume claim" if pod.empty_dir else losses.get(pod.name, ""),
                 oversized=oversized_settings(self._spec, pod) if is_old else frozenset(),
                 lower_limit=lower_limit(self._spec, pod) if is_old else 0,
+                pulls=pulls,
             )
         return found
 
