@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING
 
 from shardwright.members.run_context import RunContext
 from shardwright.model.plan import Step
-from shardwright.model.report import Finding
+from shardwright.model.report import Finding, Severity
 from shardwright.model.seat import Seat
 from shardwright.ports import Transport
 
@@ -33,10 +33,14 @@ class Announcements:
     warn: Callable[[str], object] | None = None
     findings: list[Finding] = field(default_factory=list)
     _usages: dict[Seat, Usage] | None = None
+    _knows_versions: bool = False
 
     def add(self, steps: Sequence[Step], servers: Sequence[Seat], context: RunContext, *, sharded: bool) -> None:
         """Judge the steps of a plan, and give the warnings that are new."""
         self.give(self._about_clients(steps, servers, context, sharded=sharded))
+        # A run that disturbs no server leaves the versions to its proof. A preview has no proof.
+        if self.warn is None or self._usages is not None:
+            self._name_mixed_formats(servers, context.transport)
 
     @cached_property
     def replaced(self) -> ReplacedValues:
@@ -54,6 +58,22 @@ class Announcements:
             self.findings.append(finding)
             if self.warn is not None:
                 self.warn(finding.text)
+
+    def _name_mixed_formats(self, servers: Sequence[Seat], transport: Transport) -> None:
+        """Only the first look counts: each upgrade mixes the formats on its way."""
+        from shardwright.members.replication.control.read_engines import read_engines
+        from shardwright.members.replication.stranded_replicas import format_warning
+
+        if self._knows_versions or len(servers) < 2:
+            return
+        self._knows_versions = True
+        if (warning := format_warning(read_engines(servers, transport))) is None:
+            return
+        finding = Finding("versions-mixed", Severity.WARNING, "servers", *warning)
+        if self.warn is None:
+            self.findings.append(finding)
+        else:
+            self.warn(finding.text)  # not for the report: the proof says whether they still differ at the end
 
     def _about_clients(
         self, steps: Sequence[Step], servers: Sequence[Seat], context: RunContext, *, sharded: bool

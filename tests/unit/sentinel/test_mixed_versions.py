@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from contextlib import nullcontext
 from dataclasses import replace
 
 import pytest
@@ -9,6 +10,7 @@ from tests.unit.sentinel.deployments import A, B, C, but, formed, server, wanted
 
 from shardwright.errors import PlanError
 from shardwright.members.replication.maintenance import Group, Member, next_host, require_stranded_first
+from shardwright.members.replication.older_replicas import refuse_stranding_drill
 from shardwright.model.option_words import for_pods
 from shardwright.model.plan import Failover, Restart
 from shardwright.model.seat import Seat
@@ -73,11 +75,27 @@ def test_an_upgrade_neither_awaits_nor_releases_a_stranded_replica(kinds: str) -
 
 
 @pytest.mark.parametrize(("kinds", "warns"), [("old new old", True), ("alike new alike", False)])
-def test_proofs_and_plans_warn_only_if_formats_differ(kinds: str, warns: bool) -> None:
+def test_proofs_warn_only_if_formats_differ(kinds: str, warns: bool) -> None:
     state = state_of(kinds)
     (finding,) = [one for one in verify(TOPOLOGY, state).findings if one.code == "versions-mixed"]
     assert ("can't read the snapshots" in finding.message) == warns
-    assert bool(price(plan(TOPOLOGY, state), state).advice) == warns
+
+
+@pytest.mark.parametrize(
+    ("kinds", "struck", "is_refused"),
+    [
+        ("old new old", [A], True),
+        ("new new old", [A], True),
+        ("new new old", [C], True),
+        ("new new old", [B], False),
+        ("old new old", [B, C], False),
+        ("old new old", [], False),
+        ("alike new alike", [A], False),
+    ],
+)
+def test_a_drill_strands_no_replica(kinds: str, struck: list[Seat], is_refused: bool) -> None:
+    with pytest.raises(PlanError, match="engine-older") if is_refused else nullcontext():
+        refuse_stranding_drill(struck, A, state_of(kinds).servers)
 
 
 def test_a_hold_does_not_add_to_the_estimate() -> None:

@@ -46,7 +46,7 @@ class Servers:
 
     def _reply(self, seat, command):
         clients, channels, fields = (self.clients, self.channels, self.fields) if seat == self.seat else ((), (), {})
-        if seat == self.seat:
+        if seat == self.seat and command != ("INFO", "server"):  # that asks for the version, not for the clients
             self.commands.append(command[0])
         if command[0] == "CLIENT":
             return clients if clients is REFUSED else "".join((line("client|list"), *clients)).encode()
@@ -190,6 +190,38 @@ def test_later_plans_of_a_run_neither_read_again_nor_repeat_a_warning():
         announcements.add(steps, SERVERS, RunContext(servers, None), sharded=True)
     assert servers.commands == ["INFO", "CLIENT", "SCRIPT"]
     assert [text.split()[0] for text in printed] == ["clients", "Jedis"]
+
+
+class Engines:
+    """The primary runs Redis 7.0."""
+
+    def __init__(self, replica):
+        self.replica = replica
+
+    def ask(self, requests, *, timeout):
+        versions = {PRIMARY: "7.0.15", REPLICA: self.replica}
+        return {seat: [f"redis_version:{versions.get(seat, '7.0.15')}\r\n".encode()] for seat in requests}
+
+
+@pytest.mark.parametrize(("replica", "names"), [("8.0.2", True), ("7.0.14", False)])
+def test_a_preview_names_mixed_formats_even_without_steps(replica, names):
+    assert ("can't read the snapshots of redis 8.0" in str(warnings(Engines(replica)))) == names
+
+
+def test_a_run_that_disturbs_no_server_leaves_the_versions_to_its_proof():
+    printed = []
+    Announcements(printed.append).add([], SERVERS, RunContext(Engines("8.0.2"), None), sharded=True)
+    assert printed == []
+
+
+@pytest.mark.parametrize(("first", "count"), [("8.0.2", 1), ("7.0.15", 0)], ids=["mixed before", "mixed by the run"])
+def test_a_run_names_mixed_formats_before_its_first_restart(first, count):
+    printed = []
+    announcements = Announcements(printed.append)
+    for replica in (first, "8.0.2"):
+        announcements.add([restart(PRIMARY)], SERVERS, RunContext(Engines(replica), None), sharded=True)
+    assert sum("[versions-mixed]" in text for text in printed) == count
+    assert announcements.findings == []
 
 
 @pytest.mark.parametrize(("leaving", "kinds"), [(True, ["Lettuce with Sentinels"]), (False, [])])

@@ -59,11 +59,7 @@ def reboot(session: Session) -> None:
 def preview_reboot(session: Session) -> None:
     """Like `reboot`, but it judges the deployment by one look, because a proof writes keys."""
     with _prepared(session) as job:
-        report = session.mode.status(replace(job.context, progress=no_progress))
-        _require_healthy(report)
-        for finding in report.findings:
-            if finding.code == "versions-mixed":
-                session.warn(f"[{finding.code}] {finding.message}")
+        _require_healthy(session.mode.status(replace(job.context, progress=no_progress)))
         _execute(session, job)
 
 

@@ -9,8 +9,8 @@ from shardwright.server.load import ServerLoad
 from shardwright.server.running_settings import ServerFacts
 
 
-class ObservedProcess(Protocol):
-    """What a server or a Sentinel reports about its process."""
+class ObservedEngine(Protocol):
+    """The program that a server or a Sentinel runs."""
 
     @property
     def product(self) -> str:
@@ -19,6 +19,10 @@ class ObservedProcess(Protocol):
     @property
     def version(self) -> str:
         """The version in `INFO server`."""
+
+
+class ObservedProcess(ObservedEngine, Protocol):
+    """What a server or a Sentinel reports about its process."""
 
     @property
     def run_id(self) -> str:

@@ -11,7 +11,12 @@ from shardwright.errors import PlanError, SpecError
 from shardwright.members.replication.hand_over import is_older
 from shardwright.members.replication.observed_server import ObservedProcess, ObservedServer
 from shardwright.members.replication.resync import knows_where_it_stood
-from shardwright.members.replication.stranded_replicas import can_copy, stranded_error, stranded_replicas
+from shardwright.members.replication.stranded_replicas import (
+    can_copy,
+    format_warning,
+    stranded_error,
+    stranded_replicas,
+)
 from shardwright.model.plan import Failover, Replicate, Restart
 from shardwright.model.seat import Seat
 
@@ -79,6 +84,22 @@ def refuse_stranding(
             needs_full_sync = not knows_where_it_stood(views[seat])
             if needs_full_sync and not can_copy(views[seat], views[primary]):
                 raise stranded_error("a server would not sync again after its restart", {seat: primary}, views)
+
+
+def refuse_stranding_drill(struck: Collection[Seat], primary: Seat, shard: Mapping[Seat, ObservedProcess]) -> None:
+    """Refuse a drill after which a member of this shard might not sync. `struck` are the servers that it breaks.
+
+    Raises:
+        PlanError: ``engine-older``.
+    """
+    if primary in struck:
+        concerned = shard  # any member may be elected
+    else:
+        older = [seat for seat in shard if seat in struck and not can_copy(shard[seat], shard[primary])]
+        concerned = {seat: shard[seat] for seat in (primary, *older)}
+    if warning := format_warning(concerned):
+        danger, hint = warning
+        raise PlanError("engine-older", f"the drill could cost a copy of the data. {danger}", hint=hint)
 
 
 def engine_ranks(

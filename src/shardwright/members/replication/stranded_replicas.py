@@ -13,7 +13,7 @@ from collections.abc import Collection, Iterable, Iterator, Mapping
 from shardwright.engines.snapshot_formats import readers_of_engine, reads_from
 from shardwright.engines.version import Version
 from shardwright.errors import PlanError, SpecError
-from shardwright.members.replication.observed_server import ObservedProcess, ObservedServer
+from shardwright.members.replication.observed_server import ObservedEngine, ObservedServer
 from shardwright.model.option_words import ENVIRONMENT
 from shardwright.model.report import Finding, Severity
 from shardwright.model.seat import Seat
@@ -23,7 +23,7 @@ RELINK_LIMIT = 10.0
 """Seconds in which an older replica may still get its link back by a partial sync, as it does after a failover."""
 
 
-def can_copy(replica: ObservedProcess, primary: ObservedProcess) -> bool:
+def can_copy(replica: ObservedEngine, primary: ObservedEngine) -> bool:
     """Whether a server may read the snapshots of another. True if a version is unreadable."""
     if (replica.product, replica.version) == (primary.product, primary.version):
         return True
@@ -43,7 +43,7 @@ def stranded_replicas(primaries: Mapping[Seat, Seat], views: Mapping[Seat, Obser
     return stranded
 
 
-def upgrade_hint(replicas: Iterable[Seat], primary: ObservedProcess) -> str:
+def upgrade_hint(replicas: Iterable[Seat], primary: ObservedEngine) -> str:
     """How these servers get an engine that can copy `primary`. `for_pods` rewrites it for Kubernetes."""
     hosts = " --limit ".join(sorted({shlex.quote(seat.host) for seat in replicas}))
     major, minor = Version.parse(primary.version).series
@@ -54,7 +54,7 @@ def upgrade_hint(replicas: Iterable[Seat], primary: ObservedProcess) -> str:
     )
 
 
-def stranded_findings(stranded: Mapping[Seat, Seat], views: Mapping[Seat, ObservedProcess]) -> Iterator[Finding]:
+def stranded_findings(stranded: Mapping[Seat, Seat], views: Mapping[Seat, ObservedEngine]) -> Iterator[Finding]:
     """An error for each stranded replica. Each hint names the hosts of all, so that one command is enough."""
     for replica, primary in stranded.items():
         older, newer = views[replica], views[primary]
@@ -66,7 +66,7 @@ def stranded_findings(stranded: Mapping[Seat, Seat], views: Mapping[Seat, Observ
 
 
 def stranded_cause(
-    stranded: Mapping[Seat, Seat], views: Mapping[Seat, ObservedProcess], awaited: Collection[Seat]
+    stranded: Mapping[Seat, Seat], views: Mapping[Seat, ObservedEngine], awaited: Collection[Seat]
 ) -> tuple[str, str, str] | None:
     """The code, the cause and the hint, if one of the servers that a wait has `awaited` is stranded; else None."""
     if not stranded.keys() & awaited:
@@ -75,13 +75,13 @@ def stranded_cause(
     return finding.code, finding.message, finding.hint
 
 
-def stranded_error(refusal: str, stranded: Mapping[Seat, Seat], views: Mapping[Seat, ObservedProcess]) -> PlanError:
+def stranded_error(refusal: str, stranded: Mapping[Seat, Seat], views: Mapping[Seat, ObservedEngine]) -> PlanError:
     """The error that begins with `refusal`, and gives these replicas as the reason."""
     finding = next(stranded_findings(stranded, views))
     return PlanError("engine-older", f"{refusal}: {finding.message}", hint=finding.hint)
 
 
-def format_warning(views: Mapping[Seat, ObservedProcess]) -> tuple[str, str] | None:
+def format_warning(views: Mapping[Seat, ObservedEngine]) -> tuple[str, str] | None:
     """The danger and the hint, if some servers could not copy others; else None."""
     engines = {(view.product, view.version): view for view in views.values()}
     older: list[Seat] = []
@@ -97,9 +97,3 @@ def format_warning(views: Mapping[Seat, ObservedProcess]) -> tuple[str, str] | N
         "any failover may elect, they can't sync until you upgrade them"
     )
     return danger, upgrade_hint(older, newest)
-
-
-def format_advice(views: Mapping[Seat, ObservedProcess]) -> tuple[str, ...]:
-    """The danger of `format_warning`, as a line of a preview; empty if there is none."""
-    warning = format_warning(views)
-    return () if warning is None else (f"[versions-mixed] {warning[0]}",)

@@ -13,7 +13,6 @@ from math import ceil
 
 from shardwright.members.replication.rates import COPIED_BYTES, FAILOVER, FOLLOWS, START
 from shardwright.members.replication.resync import backlog_advice
-from shardwright.members.replication.stranded_replicas import format_advice
 from shardwright.model.frozen import frozen
 from shardwright.model.plan import Failover, Forget, Phase, Plan, Promote, Replicate, Reset, Restart, Step, Until
 from shardwright.model.price import PhasePrice, Price, known_sum
@@ -74,7 +73,6 @@ def price(
     copies = _Copies.of(state)
     phases = tuple(_phase(phase, state, weights, copies, round_trip) for phase in made.phases)
     advice = backlog_advice(resync_of(step.node, state) for step in made.steps if isinstance(step, Restart))
-    advice += format_advice(state.views)
     atomic = [_Move.of(s, weights.get(s.node)) for s in made.steps if isinstance(s, MigrateSlots) and s.atomic]
     if any(move.keys != 0 for move in atomic):
         advice = (*advice, TRIMMED_ENTRIES)

@@ -6,7 +6,6 @@ from collections.abc import Iterable, Iterator
 
 from shardwright.members.replication.rates import COPIED_BYTES, START
 from shardwright.members.replication.resync import Resync, backlog_advice, resync
-from shardwright.members.replication.stranded_replicas import format_advice
 from shardwright.model.plan import Configure, Failover, ForceFullResync, Phase, Plan, Replicate, Restart, Step
 from shardwright.model.price import PhasePrice, Price
 from shardwright.modes.sentinel.state import State
@@ -19,7 +18,7 @@ PREFERENCE = 6.0
 
 def price(made: Plan, state: State) -> Price:
     """The price of a plan. `state` is the one that the plan was made on."""
-    advice = (*backlog_advice(_resyncs(made.steps, state)), *format_advice(state.servers))
+    advice = backlog_advice(_resyncs(made.steps, state))
     return Price(tuple(_phase(phase, state) for phase in made.phases), advice=advice)
 
 

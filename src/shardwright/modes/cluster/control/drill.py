@@ -14,6 +14,7 @@ from shardwright.members.drills.control.write_accounting import Client, Writer
 from shardwright.members.drills.control.writers import PREFIX, STEP_TRIPS, break_and_repair, read_back
 from shardwright.members.drills.findings import drill_findings, require_healthy
 from shardwright.members.replication.control.await_saved import await_saved, await_saved_for_proof
+from shardwright.members.replication.older_replicas import refuse_stranding_drill
 from shardwright.members.run_context import RunContext
 from shardwright.model.drill import DrillKind, DrillOutcome, DrillTarget, ShardWrites
 from shardwright.model.frozen import frozen
@@ -73,7 +74,8 @@ def drill(
     """Verify the cluster, cause the fault, repair it, and verify again.
 
     Raises:
-        PlanError: the cluster is not healthy (``drill-not-whole``), or `choose` finds no target. Nothing was broken.
+        PlanError: the cluster is not healthy (``drill-not-whole``), `choose` finds no target, or ``engine-older``.
+            Nothing was broken.
         ApplyError: the fault could not be caused or repaired.
     """
     try:
@@ -91,6 +93,10 @@ def _drill_and_verify(
         fitted, state = read_fitted_state(topology, context.transport)
     require_healthy(prove(fitted, state, context, canary=canary, extra_findings=hosts).findings)
     target = choose(order.kind, order.name, fitted, state)
+    leading = leading_nodes(fitted, state)
+    for shard in fitted.shards:
+        views = {seat: state.nodes[seat].view for seat in shard.members}
+        refuse_stranding_drill(target.nodes, leading[shard.name], views)
     outcome = _run(fitted, state, context, order, target)
     fitted, state = read_fitted_state(topology, context.transport)
     if await_saved_for_proof(state.views, context):

@@ -22,6 +22,7 @@ from shardwright.members.drills.control.writers import (
 from shardwright.members.drills.findings import drill_findings, require_healthy
 from shardwright.members.replication.control.await_saved import await_saved_for_proof
 from shardwright.members.replication.control.distance import distance
+from shardwright.members.replication.older_replicas import refuse_stranding_drill
 from shardwright.members.run_context import RunContext
 from shardwright.model.drill import DrillOutcome, DrillTarget
 from shardwright.model.report import Finding, Report
@@ -40,7 +41,7 @@ def drill(topology: Topology, context: RunContext, order: DrillOrder, prove: Pro
     """Verify, break something, repair it, and verify again.
 
     Raises:
-        PlanError: ``drill-not-whole``, or an error of `choose`. Raised before anything is broken.
+        PlanError: ``drill-not-whole``, ``engine-older``, or an error of `choose`. Raised before anything is broken.
         ApplyError: the fault could not be caused, or not be repaired.
     """
     state = observe(topology, context.transport)
@@ -48,6 +49,7 @@ def drill(topology: Topology, context: RunContext, order: DrillOrder, prove: Pro
         state = observe(topology, context.transport)
     require_healthy(prove(state, ()).findings)
     target = choose(order.kind, order.name, topology, state)
+    refuse_stranding_drill(target.nodes, target.nodes[0], state.servers)
     try:
         outcome = _run(topology, context, order, target)
         back = converge(replace(topology, asked_primary=target.nodes[0]), replace(context, supervisor=None))
