@@ -37,7 +37,8 @@ class Announcements:
 
     def add(self, steps: Sequence[Step], servers: Sequence[Seat], context: RunContext, *, sharded: bool) -> None:
         """Judge the steps of a plan, and give the warnings that are new."""
-        self.give(self._about_clients(steps, servers, context, sharded=sharded))
+        if steps:
+            self.give(self._about_clients(steps, servers, context, sharded=sharded))
         # A run that disturbs no server leaves the versions to its proof. A preview has no proof.
         if self.warn is None or self._usages is not None:
             self._name_mixed_formats(servers, context.transport)

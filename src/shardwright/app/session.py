@@ -279,7 +279,7 @@ class Session:
         servers, sharded = self.environment.servers, self.environment.spec.mode.sharded
         seats = [seat for seat in (*servers.nodes, *servers.spares) if seat not in self.down]
         self.announcements.add(steps, seats, context, sharded=sharded)
-        if self.request.from_backup is None:  # a rebuild has its own settings and users, on new servers
+        if steps and self.request.from_backup is None:  # a rebuild has its own settings and users, on new servers
             self.announcements.give(self.announcements.replaced.warnings(steps, servers, self.platform, context))
 
     @property

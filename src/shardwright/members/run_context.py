@@ -99,7 +99,7 @@ class RunContext:
 
     def announce(self, steps: Sequence[Step]) -> None:
         """Warn of what clients will notice of these steps. Call it before the first of them is taken."""
-        if self.announcer is not None and steps:
+        if self.announcer is not None:
             self.announcer(steps, self)
 
     def extend_while_starting(self, wait: Wait) -> None:

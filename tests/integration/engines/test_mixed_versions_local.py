@@ -60,6 +60,7 @@ def test_a_deploy_upgrades_two_stranded_replicas(made: Deployment, more: str) ->
     with made.at(first) as primary:
         primary.mset({f"key:{n}": n for n in range(KEYS)})
         await_replication(primary, 2)
+    assert "[versions-mixed]" in made.shardwright("plan", ".").out
     made.script("service", "stop", second)
     made.kill(first)
     wait_for(lambda: made.primary() == newer, limit=LIMIT)
