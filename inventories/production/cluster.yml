@@ -22,6 +22,7 @@ engine: {product: valkey, version: ">=9.1.5,<9.2", repository: valkey}
 shards: 3
 replicas: 1
 spread: zone # any one zone may fail
+max_unavailable: 34% # up to a zone restarts together, so more hosts don't make an upgrade longer
 
 ssh: {user: deploy} # needs sudo; the hosts' keys must be in your known_hosts
 hosts:

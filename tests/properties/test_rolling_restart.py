@@ -1,7 +1,7 @@
 """What a plan of a rolling restart promises: it ends, what is printed is what happens, it can be interrupted.
 
 `Stepwise.run` holds the rest: never two members of a shard down, never a primary that has a replica, never the last copy in
-step, one host at a time.
+step, no more hosts or pods than `max_unavailable`. `test_waves.py` judges the order in larger clusters.
 """
 
 from __future__ import annotations
@@ -37,10 +37,10 @@ def scenes(draw: st.DrawFn) -> tuple[Topology, Stepwise]:
         for n in range(shards * (1 + replicas))
     ]
     base, extra = divmod(SLOT_COUNT, shards)
-    topology = Topology(
-        "t", tuple(Shard(f"s{n}", tuple(nodes[n::shards]), base + (n < extra)) for n in range(shards)), spread="none"
-    )
+    teams = tuple(Shard(f"s{n}", tuple(nodes[n::shards]), base + (n < extra)) for n in range(shards))
+    topology = Topology("t", teams, spread="none", max_unavailable=draw(st.integers(1, 3)))
     world = Stepwise(topology.nodes)
+    world.max_unavailable = topology.max_unavailable
     start = 0
     leads: dict[Seat, FakeServer] = {}
     for number, seat in enumerate(topology.nodes, start=1):

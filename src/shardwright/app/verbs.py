@@ -360,10 +360,11 @@ VERBS: Mapping[Command, Verb] = {
         supervises=True,
         function="restart",
         subcommand=Subcommand(
-            "Restart servers one at a time. Clients are served meanwhile.",
+            "Restart servers in turn. Clients are served meanwhile.",
             (
                 "SERVER is a server (cache-1:6379, or a pod), a Sentinel (cache-1:6379/sentinel), or a host. The "
-                "default is all. A primary hands over to a replica first.",
+                "default is all. A primary hands over to a replica first. One host or pod restarts at a time, unless "
+                "max_unavailable in cluster.yml allows more.",
             ),
             positional="servers",
         ),
@@ -371,7 +372,7 @@ VERBS: Mapping[Command, Verb] = {
             "restart_servers",
             "0.4.0",
             "Restart servers",
-            "Restarts servers one after the other, while clients are served, and verifies the cluster. A primary "
+            "Restarts servers in turn, while clients are served, and verifies the cluster. A primary "
             "hands over to a replica first.",
             example={"servers": ["cache-2"]},
             returns=("findings",),

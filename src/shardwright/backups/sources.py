@@ -6,51 +6,11 @@ from collections.abc import Mapping, Sequence
 
 from shardwright.errors import PlanError
 from shardwright.model.backup import CopyShard, ShardSnapshot
-from shardwright.model.frozen import frozen
 from shardwright.model.seat import Seat
 from shardwright.model.shard_state import ShardState
 from shardwright.model.wording import size
-from shardwright.server.fork_memory import FORK_SHARE
+from shardwright.server.fork_memory import fork_need
 from shardwright.server.load import ServerLoad
-
-UNKNOWN_ROOM = 256 << 20
-"""Bytes that forks may take together on a host whose free memory is not known."""
-
-
-@frozen
-class Fork:
-    """The fork with which a server makes a snapshot.
-
-    Attributes:
-        need: bytes that it may take.
-        room: where it takes them, in words. Forks with the same room share `free`.
-        free: bytes that are free there.
-    """
-
-    need: int
-    room: str
-    free: int
-
-
-def fork_need(load: ServerLoad) -> int:
-    """Return the bytes that a fork of this server may take."""
-    return int(load.memory * FORK_SHARE)
-
-
-def fork_on_host(seat: Seat, load: ServerLoad, free: int | None) -> Fork:
-    """Return a fork that shares the `free` bytes of its host with those of other servers; None: they are not known."""
-    return Fork(fork_need(load), f"the host {seat.host}", UNKNOWN_ROOM if free is None else free)
-
-
-def fork_in_pod(seat: Seat, load: ServerLoad, limit: int, request: int) -> Fork:
-    """Return the fork of a pod with this limit and this request of memory; 0 for none.
-
-    The node keeps only the request free for the pod. A fork that needs more shares the node's memory, which is not known.
-    """
-    reserved = request or limit  # as Kubernetes fills it in
-    if load.memory + fork_need(load) > reserved:
-        return fork_on_host(seat, load, None)
-    return Fork(fork_need(load), f"the pod {seat}", (limit or reserved) - load.memory)
 
 
 def copy_step(shard: ShardState, loads: Mapping[Seat, ServerLoad], memory: Mapping[Seat, int]) -> CopyShard:

@@ -30,6 +30,7 @@ class StartState:
         old_runner: what runs the server, in words, if no deploy has started it. Only a takeover replaces such a process.
         storage_loss: why the server would come back without its data files, in words; empty if it keeps them.
         fork_room: bytes that forks can take within all limits of its host and its cgroups; None if unknown.
+        pod_memory: the limit and the request of its pod in bytes, each 0 for none; None on a host.
         refusal: why it would not start with its new file, unless a deploy has prepared the host; else None.
         oversized: wanted settings that its limit on memory has no room for, until a restart raises that limit.
         lower_limit: its limit on memory after a restart, in bytes, if that is lower than now; else 0.
@@ -49,6 +50,7 @@ class StartState:
     old_runner: str = ""
     storage_loss: str = ""
     fork_room: int | None = None
+    pod_memory: tuple[int, int] | None = None
     refusal: PlanError | None = None
     oversized: frozenset[str] = frozenset()
     lower_limit: int = 0

@@ -3,12 +3,14 @@
 from __future__ import annotations
 
 from collections import Counter
+from collections.abc import Sequence
 from typing import Any
 
-from shardwright.model.plan import AddSlots, Configure, Plan, Reset, Step
+from shardwright.members.replication.waves import host_or_pod, hosts_or_pods
+from shardwright.model.plan import AddSlots, Configure, Phase, Plan, Reset, Step, Until
 from shardwright.model.price import PhasePrice, Price
 from shardwright.model.security_steps import ChangeTls
-from shardwright.model.wording import count, duration, size
+from shardwright.model.wording import count, duration, listed, size
 from shardwright.report.step_kinds import KINDS
 
 HOW = "keys are counted; bytes and times are estimates: a real network or a busy server takes longer"
@@ -30,13 +32,32 @@ def plan_text(plan: Plan, price: Price | None = None, *, full: bool = False) -> 
     if plan.empty:
         return "nothing to do: the cluster is what cluster.yml says\n"
     lines = [f"plan {plan.fingerprint[:12]}: {count(len(plan.phases), 'phase')}, {count(len(plan.steps), 'step')}"]
+    waves = _wave_lines(plan.phases)
     for number, phase in enumerate(plan.phases, 1):
         lines.append(f"  {number}. {phase.name} (until {phase.until.value}, at most {phase.limit:.0f} s)")
+        lines += [f"     {waves[number]}"] if number in waves else []
         lines += [f"     - {line}" for line in _steps(phase.steps, full)]
         lines += [f"     = {cost_text(price.phases[number - 1])}"] if price is not None else []
     lines += _price_lines(price) if price is not None else []
     lines += [f"  ! {hazard.code}: {hazard.message}" for hazard in plan.hazards]
     return "\n".join(lines) + "\n"
+
+
+def _wave_lines(phases: Sequence[Phase]) -> dict[int, str]:
+    """What each wave takes down, by the number of its phase. Empty if no wave has several hosts or pods."""
+    waves = {}
+    for number, phase in enumerate(phases, 1):
+        if phase.until is Until.RESTARTED:
+            waves[number] = sorted(step.node for step in phase.steps)
+    if all(len(hosts_or_pods(seats)) < 2 for seats in waves.values()):
+        return {}
+    lines = {}
+    for position, (number, seats) in enumerate(waves.items(), 1):
+        names = [*dict.fromkeys(map(host_or_pod, seats))]
+        places = count(len(names), "pod" if seats[0].shard else "host")
+        zone = f" in zone {seats[0].zone}" if seats[0].zone else ""
+        lines[number] = f"wave {position} of {len(waves)}, {places}{zone}: {listed(names, most=12)}"
+    return lines
 
 
 def _price_lines(price: Price) -> list[str]:

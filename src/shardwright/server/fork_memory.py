@@ -7,11 +7,15 @@ from enum import StrEnum
 
 from shardwright.model.frozen import frozen
 from shardwright.model.report import Finding, MemberRow, Report, Severity
+from shardwright.model.seat import Seat
 from shardwright.model.wording import size
 from shardwright.server.limits import SMALL_DATA
+from shardwright.server.load import ServerLoad
 
 FORK_SHARE = 0.25
 """Share of a server's memory that must be free: while its child process runs, each changed page is duplicated."""
+UNKNOWN_ROOM = 256 << 20
+"""Bytes that forks may take together on a host whose free memory is not known."""
 
 
 class Limit(StrEnum):
@@ -36,6 +40,42 @@ class MemoryRoom:
     def for_forks(self) -> int:
         """What is free, in the measure of `FORK_SHARE`."""
         return int(self.free * FORK_SHARE) if self.limit is Limit.COMMIT else self.free
+
+
+@frozen
+class Fork:
+    """The fork with which a server makes a snapshot or a full copy.
+
+    Attributes:
+        need: bytes that it may take.
+        room: where it takes them, in words. Forks with the same room share `free`.
+        free: bytes that are free there.
+    """
+
+    need: int
+    room: str
+    free: int
+
+
+def fork_need(load: ServerLoad) -> int:
+    """Return the bytes that a fork of this server may take."""
+    return int(load.memory * FORK_SHARE)
+
+
+def fork_on_host(seat: Seat, load: ServerLoad, free: int | None) -> Fork:
+    """Return a fork that shares the `free` bytes of its host with those of other servers; None: they are not known."""
+    return Fork(fork_need(load), f"the host {seat.host}", UNKNOWN_ROOM if free is None else free)
+
+
+def fork_in_pod(seat: Seat, load: ServerLoad, limit: int, request: int) -> Fork:
+    """Return the fork of a pod with this limit and this request of memory; 0 for none.
+
+    The node keeps only the request free for the pod. A fork that needs more shares the node's memory, which is not known.
+    """
+    reserved = request or limit  # as Kubernetes fills it in
+    if load.memory + fork_need(load) > reserved:
+        return fork_on_host(seat, load, None)
+    return Fork(fork_need(load), f"the pod {seat}", (limit or reserved) - load.memory)
 
 
 _PLACES = {

@@ -57,6 +57,7 @@ from shardwright.spec.schema.security import SecuritySection
 from shardwright.spec.text import mappings
 from shardwright.spec.text.spec_text import spec_text
 from shardwright.spec.text.yaml_lines import read_yaml
+from shardwright.spec.values import single_values
 
 ReadSecret = Callable[[KubernetesSpec, str], Mapping[str, bytes]]
 """Returns the fields of the Kubernetes Secret with a name; none if it does not exist."""
@@ -221,6 +222,7 @@ def _spec(made: Draft, secrets: Mapping[str, Secret], named: tuple[UserSpec, ...
         paths=storage.paths_of(made),
         user=at["user"],
         canary=at["canary"],
+        max_unavailable=single_values.max_unavailable(at["max_unavailable"]),
         mode=mode,
         platform=Platform(at["platform"]),
         kubernetes=pods,

@@ -22,11 +22,11 @@ from tests.kit.loopback.clusters import client, fail_over, lab
 from tests.kit.waiting import wait_for
 
 from shardwright.app.backup import data_access
-from shardwright.backups import sources
 from shardwright.backups.control import copy_shard, snapshot_server
 from shardwright.backups.control.copy_shard import ShardCopier
 from shardwright.members.replication.control.bandwidth import BandwidthLimit
 from shardwright.model.backup import CopyShard
+from shardwright.server.fork_memory import Fork, fork_on_host
 from shardwright.waiting import Wait
 
 pytestmark = [pytest.mark.engine, pytest.mark.independent]
@@ -123,7 +123,7 @@ def test_on_a_host_without_memory_to_spare_servers_take_turns_also_with_other_sa
             begun.append(len(counts))
             saving.execute_command("BGSAVE", "CANCEL")
 
-    monkeypatch.setattr(data_access, "fork_on_host", lambda *given: replace(sources.fork_on_host(*given), free=1))
+    monkeypatch.setattr(data_access, "fork_on_host", lambda *given: replace(fork_on_host(*given), free=1))
     monkeypatch.setattr(Wait, "tell", tell)
     saving.config_set("rdb-key-save-delay", 900_000)
     saving.bgsave()
@@ -256,7 +256,7 @@ def test_forks_that_writes_make_too_large_are_repeated_alone(tmp_path: Path, mon
                 clients.mset_nonatomic({f"key{n}": os.urandom(200) for n in range(0, 60_000, 10)})
 
         monkeypatch.setattr(copy_shard, "WATCH_SECONDS", 0.2)
-        monkeypatch.setattr(data_access, "fork_on_host", lambda *_: sources.Fork(1, "the host here", 1 << 20))
+        monkeypatch.setattr(data_access, "fork_on_host", lambda *_: Fork(1, "the host here", 1 << 20))
         asked, over = around_transfers(monkeypatch, slow_at_first), threading.Event()
         writer = threading.Thread(target=write)
         writer.start()

@@ -182,6 +182,10 @@ _ONLY_NEW = {"security": {"password": {"env": "NEW"}}}
 _SNAPSHOTS, _AOF = ({"persistence": {"aof": aof, "save": ["3600 1"]}} for aof in (False, True))
 _PLAIN, _BESIDE, _ONLY_TLS = {"tls": False}, *({"tls": {"port_offset": 100, "plain": plain}} for plain in (True, False))
 _DOWN = {"way_out": "shardwright (start|deploy)", "surveyed": True}
+_IN_WAVES = {
+    "hosts": [{**host, "zone": zone} for host, zone in zip(hosts(6, 1), "aaabbb", strict=True)],
+    "max_unavailable": 3,
+}
 IN_ALL_MODES = {
     "user of an application": Edit(change=users("app")),
     "user turned off": Edit(users("app"), {"users": {"app": {"role": "none"}}}),
@@ -232,6 +236,8 @@ EDITS = {
     "primaries spread again": Edit({"engine": REDIS_7}, incident=_fail_over),
     "apply": Edit({"hosts": hosts(4)}, {"shards": 4}, Request(Command.APPLY)),
     "restart": Edit({"engine": REDIS_7}, request=Request(Command.RESTART)),
+    "restart in waves": Edit({**_IN_WAVES, "engine": REDIS_7}, request=Request(Command.RESTART)),
+    "newer version in waves": Edit({**_IN_WAVES, "engine": VALKEY_8}, {"engine": VALKEY_9}, reverts=False),
     "reboot": Edit(request=Request(Command.REBOOT), reverts=False),
     "drill": Edit(
         {"security": {"open": True}}, request=Request(Command.DRILL), repeats=False, aftermath=40 + 2 * NODE_TIMEOUT

@@ -140,6 +140,7 @@ OF_THIS_MACHINE = {
     "transport": values("transport", "ssh", "direct"),
     "backup": values("backup", *_BACKUPS),
     "canary": values("canary", False),
+    "waves": values("max_unavailable", 2, "34%"),
 }
 """Fields that say what the control machine does. They must leave no trace on hosts."""
 

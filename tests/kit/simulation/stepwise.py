@@ -53,6 +53,7 @@ class Stepwise:
             self.cluster, self._transport, product="valkey", version=self.cluster[0].version, settings=wanted
         )
         self._old: dict[Seat, int] = {}
+        self.max_unavailable = 1
         self._settings = settings
         self._made: list[tuple[str, tuple[Any, ...]]] = []
 
@@ -184,8 +185,11 @@ class Stepwise:
         down = [server for server in down if server.peers or server.owned or len(server.store)]
         shards = [server.myself.primary_id or server.id for server in down]
         assert len(set(shards)) == len(shards), "two members of a shard are down at once"
-        assert len({server.seat.host for server in down}) < 2, "servers of two hosts are down at once"
-        assert sum(not server.myself.replica for server in down) < 2, "two primaries are down at once"
+        places = {server.seat.name if server.seat.shard else server.seat.host for server in down}
+        assert len(places) <= self.max_unavailable, "too many hosts or pods are down at once"
+        assert len({server.seat.zone for server in down}) < 2, "servers of two zones are down at once"
+        voters, missing = (sum(bool(server.owned) for server in some) for some in (self.cluster.servers, down))
+        assert missing < 2 or (self.max_unavailable > 1 and 2 * missing < voters), "too many primaries are down at once"
         for server, shard in zip(down, shards, strict=True):
             mates = [s for s in self.cluster.servers if s.myself.primary_id == shard and s is not server]
             assert server.myself.replica or not mates, "a primary that has replicas is restarted"

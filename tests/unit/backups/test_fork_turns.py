@@ -8,11 +8,10 @@ import pytest
 
 from shardwright.adapters.stoppable_clock import Stopped
 from shardwright.backups.control.fork_turns import TURN_SECONDS, ForkTurns
-from shardwright.backups.sources import Fork
 from shardwright.members.run_context import RunContext
 from shardwright.model.seat import Seat
 from shardwright.model.wire import Silence
-from shardwright.server.fork_memory import Limit, MemoryRoom
+from shardwright.server.fork_memory import Fork, Limit, MemoryRoom
 
 A, B, C, ELSEWHERE = Seat("a", "one"), Seat("b", "one"), Seat("c", "one"), Seat("d", "two")
 FORKS = {seat: Fork(100, f"the host {seat.host}", 250) for seat in (A, B, C, ELSEWHERE)}

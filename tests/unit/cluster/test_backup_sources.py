@@ -7,7 +7,7 @@ from dataclasses import replace
 import pytest
 from tests.unit.cluster.discovered import SIX, Member, state_of
 
-from shardwright.backups.sources import UNKNOWN_ROOM, copy_step, fork_in_pod, still_valid
+from shardwright.backups.sources import copy_step, still_valid
 from shardwright.errors import PlanError
 from shardwright.model.backup import CopyShard, ShardSnapshot, SnapshotCounts
 from shardwright.model.seat import Seat
@@ -15,6 +15,7 @@ from shardwright.model.slots import SlotSet
 from shardwright.modes.cluster.settled_shards import settled_shards
 from shardwright.modes.cluster.state import ClusterState
 from shardwright.modes.cluster.topology import Shard, Topology
+from shardwright.server.fork_memory import UNKNOWN_ROOM, fork_in_pod
 from shardwright.server.load import ServerLoad
 
 TOPOLOGY = Topology(

@@ -9,8 +9,10 @@ from tests.unit.sentinel.deployments import AT, OTHERS, SENTINELS, A, B, C, but,
 
 from shardwright.errors import PlanError
 from shardwright.model.plan import Configure, Failover, ForceFullResync, Phase, Plan, Restart
+from shardwright.model.seat import Seat
 from shardwright.modes.sentinel.plan import changed_setting_hazards, plan
 from shardwright.modes.sentinel.prices import price
+from shardwright.modes.sentinel.rolling_restart import rolling_restart
 from shardwright.modes.sentinel.state import Known, State
 from shardwright.modes.sentinel.topology import PRIORITY, Topology
 from shardwright.server.load import ServerLoad
@@ -176,3 +178,27 @@ def test_a_primary_gets_its_replicas_before_the_setting_that_needs_them(min_repl
     lone = server(A, load=ServerLoad(replicas=0), settings={"min-replicas-to-write": "0"})
     state = but(formed(), servers={A: lone}, sentinels=dict.fromkeys(SENTINELS, watching(None)))
     assert [hazard.code for hazard in changed_setting_hazards(topology, state)] == hazards
+
+
+@pytest.mark.parametrize(
+    ("zones", "quorum", "most", "sizes"),
+    [
+        ("aaa", 2, 9, [1, 1, 1]),
+        ("aaaaa", 3, 1, [1, 1, 1, 1, 1]),
+        ("aaaaa", 3, 9, [1, 2, 2]),
+        ("aaaaa", 4, 9, [1, 1, 1, 1, 1]),
+        ("abcbc", 3, 9, [1, 2, 2]),
+        ("abcab", 3, 9, [1, 2, 1, 1]),
+        ("aaaaaaa", 2, 9, [1, 3, 3]),
+    ],
+)
+def test_a_wave_of_sentinels_stays_in_a_zone_and_leaves_enough_for_a_failover(zones, quorum, most, sizes) -> None:
+    sentinels = tuple(Seat(f"h{n}:6379/sentinel", f"h{n}", zone) for n, zone in enumerate(zones))
+    topology = replace(wanted(), sentinels=sentinels, options=(("quorum", str(quorum)),), max_unavailable=most)
+    phases, _ = rolling_restart(topology, but(formed(), outdated=dict.fromkeys(sentinels, OLD)), A)
+    assert [len(phase.steps) for phase in phases] == sizes
+
+
+def test_the_servers_are_one_shard_so_no_wave_has_two() -> None:
+    outdated = but(formed(), outdated=dict.fromkeys([A, B, C], OLD))
+    assert plan(replace(wanted(), max_unavailable=3), outdated) == plan(wanted(), outdated)

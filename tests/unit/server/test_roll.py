@@ -10,6 +10,7 @@ import pytest
 from shardwright.members.replication.downtime import LEAVE_RUNNING, hazards_without_successor
 from shardwright.members.replication.hand_over import Candidate, hand_over_before_kill, successor
 from shardwright.members.replication.roll import RollingShard, roll
+from shardwright.members.replication.waves import WaveLimits
 from shardwright.model.plan import Failover
 from shardwright.model.seat import Seat
 
@@ -38,13 +39,13 @@ def test_before_a_kill_an_older_replica_takes_over_but_none_that_differs_or_fail
 
 
 def turns(shards: list[RollingShard], outdated: list[Seat], unlinked=(), alone=()) -> list[object]:
-    return list(roll(shards, outdated, unlinked=unlinked, domain=lambda seat: seat.host, alone=alone))
+    return list(roll(shards, outdated, unlinked=unlinked, limits=WaveLimits(alone=alone)))
 
 
-def test_replicas_restart_host_by_host_and_each_primary_after_its_failover() -> None:
+def test_replicas_restart_host_by_host_and_the_primaries_of_a_host_together_after_their_failovers() -> None:
     shards = [RollingShard((A1, B1, C1), A1, B1), RollingShard((A2, B2, C2), A2, C2)]
     replicas = [(B1,), (B2,), (C1, C2)]  # the first one alone
-    assert turns(shards, [A1, B1, C1, A2, B2, C2]) == [*replicas, Failover(B1, A1), (A1,), Failover(C2, A2), (A2,)]
+    assert turns(shards, [A1, B1, C1, A2, B2, C2]) == [*replicas, Failover(B1, A1), Failover(C2, A2), (A1, A2)]
     assert turns(shards, [C1, C2], alone=[C2]) == [(C1,), (C2,)]
 
 

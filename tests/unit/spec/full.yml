@@ -28,3 +28,4 @@ transport: ssh
 paths: {base: /srv/data/shardwright, log: /srv/log/shardwright}
 user: cache
 canary: false
+max_unavailable: 34%

@@ -26,6 +26,7 @@ from shardwright.spec.model import (
     Ssh,
     Transport,
 )
+from shardwright.spec.model.max_unavailable import MaxUnavailable
 from shardwright.spec.model.mounts import MountSpec
 from shardwright.spec.text.yaml_lines import MAX_BYTES
 
@@ -121,6 +122,7 @@ def test_every_field_arrives(tmp_path: Path) -> None:
         ),
         user="cache",
         canary=False,
+        max_unavailable=MaxUnavailable(percent=34),
     )
 
 

@@ -26,7 +26,6 @@ from shardwright.backups.control.fork_turns import MOST_AT_ONCE, ForkTurns
 from shardwright.backups.control.quota import Quota
 from shardwright.backups.control.set_writer import SetWriter
 from shardwright.backups.control.snapshot_server import available_memory
-from shardwright.backups.sources import Fork
 from shardwright.errors import ShardwrightError
 from shardwright.members.replication.control.bandwidth import BandwidthLimit
 from shardwright.members.run_context import RunContext
@@ -35,6 +34,7 @@ from shardwright.model.seat import Seat
 from shardwright.model.shard_state import ShardState
 from shardwright.parallel import run_parallel
 from shardwright.ports import Clock
+from shardwright.server.fork_memory import Fork
 from shardwright.waiting import Wait
 
 CHECK_MEMORY = 1 << 30

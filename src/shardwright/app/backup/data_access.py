@@ -11,7 +11,6 @@ from shardwright.adapters.logged_in_socket import logged_in
 from shardwright.app.leftovers import undo_killed_run
 from shardwright.app.session import Session
 from shardwright.backups.control.ask_servers import ask
-from shardwright.backups.sources import Fork, fork_in_pod, fork_on_host
 from shardwright.errors import ShardwrightError
 from shardwright.members.replication.control.compare_replicas import differing_replicas
 from shardwright.members.replication.recopy import recopy_hint
@@ -22,6 +21,7 @@ from shardwright.model.shard_state import ShardState
 from shardwright.model.slots import slot_of
 from shardwright.ports import Transport
 from shardwright.server.commands import RESTORING
+from shardwright.server.fork_memory import Fork, fork_in_pod, fork_on_host
 from shardwright.server.load import ServerLoad
 from shardwright.server.replies import printable, text_of
 

@@ -37,7 +37,7 @@ from shardwright.backups.control.ask_servers import (
 from shardwright.backups.control.backup_directory import NOT_WRITTEN, create_set, interrupted_set, writing
 from shardwright.backups.control.set_writer import SetWriter
 from shardwright.backups.manifest import SPEC, USERS
-from shardwright.backups.sources import Fork, copy_step, still_valid
+from shardwright.backups.sources import copy_step, still_valid
 from shardwright.engines import Version
 from shardwright.errors import ApplyError, PlanError
 from shardwright.imports.mark import READ_MARK, mark_in
@@ -51,6 +51,7 @@ from shardwright.model.report import Finding, Severity
 from shardwright.model.seat import Seat
 from shardwright.model.shard_state import ShardState
 from shardwright.ports import Clock, Transport
+from shardwright.server.fork_memory import Fork
 from shardwright.server.function_libraries import hashes
 from shardwright.server.replies import product_of, text_of
 from shardwright.waiting import Wait

@@ -51,7 +51,7 @@ def preview_restart(session: Session) -> None:
 
 
 def restart(session: Session) -> None:
-    """Restart the chosen servers one after the other, and prove the deployment.
+    """Restart the chosen servers wave by wave, and prove the deployment.
 
     Raises:
         ShardwrightError: the restart was refused, or a server did not come back.
@@ -148,7 +148,9 @@ class _Asked:
             if seat in self.chosen:
                 starts[seat] = _with_reason(start)
             elif not seat.leaving:  # it is for a deploy to stop those
-                starts[seat] = StartState(start.pid, memory=start.memory)
+                starts[seat] = StartState(
+                    start.pid, memory=start.memory, fork_room=start.fork_room, pod_memory=start.pod_memory
+                )
         return starts
 
     def restart(self, nodes: Collection[Seat]) -> Mapping[Seat, str]:

@@ -11,12 +11,12 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 
 from shardwright.adapters.stoppable_clock import Stopped
-from shardwright.backups.sources import Fork
 from shardwright.members.replication.control.server_work import ServerWork
 from shardwright.members.run_context import RunContext
 from shardwright.model.seat import Seat
 from shardwright.model.wire import Silence
 from shardwright.model.wording import size
+from shardwright.server.fork_memory import Fork
 from shardwright.server.replies import number, parse_fields, text_of
 from shardwright.server.work import save_work
 from shardwright.waiting import Wait

@@ -66,5 +66,5 @@ def refuse_other_options(play: Variables, host: str) -> None:
 
 def _refused(found: str, hint: str) -> PlanError:
     text = f"{found}: a host that fails a check would not stop the others before they are changed"
-    more = "servers restart one host at a time in any case"
+    more = "max_unavailable in cluster.yml says how many hosts restart at a time"
     return PlanError("option-refused", text, hint=f"{hint}; {more}")

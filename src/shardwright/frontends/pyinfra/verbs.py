@@ -279,7 +279,7 @@ def restart(
     reports: PathLike | None = None,
     **arguments: Unpack[GlobalArguments],
 ) -> Result:
-    """Restart all servers one after the other, or those that `servers` names, and prove the cluster."""
+    """Restart all servers in turn, or those that `servers` names, and prove the cluster."""
     return _call(Command.RESTART, spec, locals(), arguments)
 
 

@@ -67,7 +67,9 @@ def resync(server: ObservedServer, mates: Sequence[ObservedServer], *, at_once: 
     delay = int(settings.get(COPY_DELAY, USUAL_DELAY))
     if at_once and delay == USUAL_DELAY:
         delay = 1
-    return Resync(copied, away + delay + data / COPIED_BYTES, written, backlog, RESERVE * missed if resumes else 0)
+    # The last save may have been of less data, so it can only raise the estimate.
+    sending = max(data / COPIED_BYTES, *(view.load.save_seconds for view in (server, *mates))) if keys else 0
+    return Resync(copied, away + delay + sending, written, backlog, RESERVE * missed if resumes else 0)
 
 
 def backlog_advice(restarted: Iterable[Resync | None]) -> tuple[str, ...]:

@@ -92,6 +92,7 @@ def place(spec: ClusterSpec, seats: Sequence[Seat]) -> Topology:
         defaults=file_defaults(spec),
         by_host=sized_by_host(spec),
         forms_quickly=_guard_may_configure(spec),
+        max_unavailable=spec.most_unavailable,
     )
 
 

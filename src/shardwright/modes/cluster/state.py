@@ -12,6 +12,7 @@ from shardwright.model.seat import Seat
 from shardwright.model.slots import ALL_SLOTS, SlotSet
 from shardwright.model.wire import Silence
 from shardwright.modes.cluster.observation import Health, NodeView, Role
+from shardwright.server.fork_memory import Fork
 
 
 @frozen
@@ -156,6 +157,7 @@ class ClusterState:
         restarted: servers that this run has restarted.
         same_program: servers that are known to keep their program at a restart.
         supervised: servers that our own services run.
+        forks: the memory that each server needs for a fork, and where it takes it.
     """
 
     nodes: Mapping[Seat, NodeState]
@@ -179,6 +181,7 @@ class ClusterState:
     restarted: frozenset[Seat] = frozenset()
     same_program: frozenset[Seat] = frozenset()
     supervised: frozenset[Seat] = frozenset()
+    forks: Mapping[Seat, Fork] = field(default_factory=dict)
 
     @property
     def upgraded(self) -> set[Seat]:

@@ -59,6 +59,7 @@ class Topology:
         by_host: see `Servers`.
         resize: see `Wanted`.
         bundled: whether the engine is the one that comes with shardwright.
+        max_unavailable: how many hosts or pods a rolling restart may take down together.
         inventory_addresses: the addresses of all servers, if an inventory gave the hosts; otherwise None.
     """
 
@@ -85,6 +86,7 @@ class Topology:
     by_host: tuple[HostSettings, ...] = ()
     resize: Resize = NO_RESIZE
     forms_quickly: bool = True
+    max_unavailable: int = 1
 
     def leaving_out(self, hosts: Collection[str]) -> Topology:
         """The topology for a run that writes no files on these hosts."""

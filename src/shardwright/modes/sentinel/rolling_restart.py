@@ -1,11 +1,13 @@
-"""Restarts Sentinels and servers that need it, one after the other, so that a primary is always available. Pure.
+"""Restarts Sentinels and servers that need it, so that a primary is always available. Pure.
 
-Sentinels come first, because newer ones can fail over without losing a write. Then `roll` orders the servers.
+Sentinels come first, because newer ones can fail over without losing a write. Then `roll` orders the servers. These
+are one shard, so only Sentinels can restart in waves.
 """
 
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
+from dataclasses import replace
 
 from shardwright.members.replication.downtime import hazards_without_successor, write_pause_hazard
 from shardwright.members.replication.older_replicas import newer_members
@@ -13,9 +15,10 @@ from shardwright.members.replication.resync import resync
 from shardwright.members.replication.roll import RollingShard, may_have_damaged_aof, restart_limit, roll
 from shardwright.members.replication.sync_memory import require_sync_memory
 from shardwright.members.replication.takeover import may_have_foreign_commands
+from shardwright.members.replication.waves import WaveLimits, wave_size
 from shardwright.members.replication.zones import in_primary_zone, primary_zone
 from shardwright.members.settings.restart_needs import needs_rewrite, require_upgrade_path
-from shardwright.model.plan import Failover, Hazard, Phase, Restart, Until
+from shardwright.model.plan import Failover, Hazard, Phase, Restart, Until, steps_of
 from shardwright.model.seat import Seat
 from shardwright.modes.sentinel.standalone import restart_hazards
 from shardwright.modes.sentinel.state import State
@@ -33,7 +36,7 @@ def rolling_restart(topology: Topology, state: State, primary: Seat) -> tuple[tu
     todo = [seat for seat in topology.nodes if seat in state.outdated]
     for seat in todo:
         require_upgrade_path(topology, seat, state.servers[seat])
-    phases = [_restart(topology, seat, state) for seat in topology.sentinels if seat in state.outdated]
+    phases = [*_sentinel_phases(topology, state)]
     # The server is standalone, or all its replicas are down.
     if todo and topology.nodes == (primary,):
         return (*phases, _restart(topology, primary, state)), tuple(restart_hazards(topology, primary, state))
@@ -48,7 +51,7 @@ def rolling_restart(topology: Topology, state: State, primary: Seat) -> tuple[tu
     leading = next_primary(topology, state, primary, todo) if hands_over else primary
     shard = RollingShard(topology.nodes, primary, leading if hands_over else None)
     unlinked = [seat for seat in todo if not state.servers[seat].primary_link_up]
-    for turn in roll([shard], todo, unlinked=unlinked, domain=lambda seat: seat.name):
+    for turn in roll([shard], todo, unlinked=unlinked, limits=WaveLimits()):
         if isinstance(turn, Failover):
             phases += switchover_phases(topology, state, turn.primary, turn.node)
         else:
@@ -64,6 +67,20 @@ def rolling_restart(topology: Topology, state: State, primary: Seat) -> tuple[tu
     if asked is not None and asked != leading:
         phases += switchover_phases(topology, state, leading, asked)
     return (*first, *phases), tuple(_write_pauses(topology, state, todo))
+
+
+def _sentinel_phases(topology: Topology, state: State) -> Iterator[Phase]:
+    """Restart the outdated Sentinels. Those outside a wave are always enough for a failover."""
+    waiting = [seat for seat in topology.sentinels if seat in state.outdated]
+    limits = WaveLimits(wave_size(topology.max_unavailable, topology.down), alone=state.unmanaged)
+    while waiting:
+        is_first = len(waiting) == len(topology.sentinels)
+        spare_votes = len(topology.sentinels) - topology.votes_needed
+        most = 1 if is_first else max(1, min(limits.size, spare_votes))
+        wave = limits.first_wave(waiting, {})[:most]
+        phases = [restart_phase(seat, state) for seat in wave]
+        yield replace(phases[0], steps=tuple(steps_of(phases)))
+        waiting = [seat for seat in waiting if seat not in wave]
 
 
 def keeps_its_role(topology: Topology, state: State, primary: Seat) -> bool:
@@ -86,9 +103,7 @@ def _unwatched_hazards(primary: Seat, state: State) -> Iterator[Hazard]:
 
 
 def _restart(topology: Topology, seat: Seat, state: State) -> Phase:
-    view = state.servers.get(seat)
-    if view is None:
-        return restart_phase(seat, state)
+    view = state.servers[seat]
     may_not_fit = view.aof_enabled and seat in topology.resize.shrinking
     return restart_phase(seat, state, rewrite=may_not_fit or needs_rewrite(topology, view))
 

@@ -82,6 +82,7 @@ class Topology:
         by_host: see `Servers`.
         resize: see `Wanted`.
         bundled: whether the engine is the one that comes with shardwright.
+        max_unavailable: how many hosts or pods a rolling restart may take down together.
     """
 
     name: str
@@ -108,6 +109,7 @@ class Topology:
     by_host: tuple[HostSettings, ...] = ()
     resize: Resize = NO_RESIZE
     down_sentinels: int = 0
+    max_unavailable: int = 1
 
     @property
     def sharded(self) -> bool:
@@ -199,6 +201,7 @@ def place(spec: ClusterSpec, seats: Sequence[Seat]) -> Topology:
         proxies=_reachable_proxies(spec, seats),
         proxied=spec.haproxy is not None,
         serverless=serverless,
+        max_unavailable=spec.most_unavailable,
     )
 
 

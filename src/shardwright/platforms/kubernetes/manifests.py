@@ -245,7 +245,7 @@ def _common(spec: ClusterSpec, kube: KubernetesSpec, server: Process) -> dict[st
         "labels": kube.labels,
         "port": kube.port,
         "expose": kube.expose,
-        "max_unavailable": kube.max_unavailable,
+        "max_unavailable": kube.disruption_budget,
         "linger": LINGER,
         "module_lines": variable_of(spec),
         "bus_port": home_of(spec, kube, server).ports.get("bus", 0),

@@ -10,6 +10,7 @@ from shardwright.spec.model.policies import DEFAULT_IDS, NetworkRules, Patch
 from shardwright.spec.schema.document import KubernetesSection
 from shardwright.spec.schema.policies import PatchKind
 from shardwright.spec.schema.section import Section
+from shardwright.spec.values.single_values import max_unavailable
 
 
 def check(draft: Draft, section: KubernetesSection) -> None:
@@ -23,16 +24,29 @@ def check(draft: Draft, section: KubernetesSection) -> None:
             at_name = ("kubernetes", "patches", number, "metadata", "name")
             hint = "remove it: a patch of kind Pod is for all pods"
             draft.refuse("patch-malformed", at_name, "a name", "none", hint, key=True)
-    if (most := section.podDisruptionBudget.maxUnavailable) > 1:
-        at = ("kubernetes", "podDisruptionBudget", "maxUnavailable")
-        found = f"drains may take {most} pods at once, also a primary together with its replica"
-        draft.warn("disruption-budget", at, found, "1", "remove it, unless you drain only one node at a time")
+    _check_budget(draft, section.podDisruptionBudget.maxUnavailable)
     policy = section.networkPolicy
     listed = policy is not None and policy.clients is not None and "metrics" not in policy.model_fields_set
     if listed and draft.sections.get("exporter"):
         found, wanted = "clients, but no metrics", "who may reach the exporters"
         hint = "add  metrics: [{namespaceSelector: {matchLabels: {kubernetes.io/metadata.name: monitoring}}}]"
         draft.warn("metrics-not-admitted", ("kubernetes", "networkPolicy"), found, wanted, hint)
+
+
+def _check_budget(draft: Draft, budget: int) -> None:
+    at = ("kubernetes", "podDisruptionBudget", "maxUnavailable")
+    if budget > 1:
+        found = f"drains may take {budget} pods at once, also a primary together with its replica"
+        hint = "unless you drain only one node at a time, remove it, or set it only for a rolling restart"
+        draft.warn("disruption-budget", at, found, "1", hint)
+        return
+    # A higher budget may be lower than `max_unavailable` on purpose. Under Sentinels, pods restart one by one anyway.
+    wanted = max_unavailable(draft.sections.get("max_unavailable", 1))
+    pods = wanted.of((draft.number("shards") or 0) * (1 + (draft.number("replicas") or 0)))
+    if pods > 1 and draft.sharded:
+        found = f"{wanted}, but the disruption budget lets only one pod restart at a time"
+        hint = f"set  {'.'.join(at)}: {pods}  and drain only one node at a time while it is set"
+        draft.warn("disruption-budget", ("max_unavailable",), found, f"a budget of {pods}", hint)
 
 
 def security_of(section: KubernetesSection) -> str:

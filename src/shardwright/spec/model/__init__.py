@@ -23,6 +23,7 @@ from shardwright.spec.model.backup_schedule import BackupSchedule
 from shardwright.spec.model.expose import Expose
 from shardwright.spec.model.firewall import FirewallSpec
 from shardwright.spec.model.listeners import Listeners
+from shardwright.spec.model.max_unavailable import MaxUnavailable
 from shardwright.spec.model.mounts import MountSpec
 from shardwright.spec.model.policies import DEFAULT_IDS, NetworkRules, Patch, pod_security
 from shardwright.spec.model.repository import Repository
@@ -456,7 +457,7 @@ class KubernetesSpec:
         patches: patches for the pods and Services.
         pod: more fields of each pod, as in Kubernetes: (name, JSON text).
         affinity: the user's rules for the scheduler, as JSON text.
-        max_unavailable: how many pods drains may take at once.
+        disruption_budget: how many pods drains and rolling restarts may take at once.
         resources: resources of the server's container, as JSON text.
         sidecar_resources: resources of each other container, as JSON text.
         memory: memory limit of a container in bytes; 0 for none.
@@ -490,7 +491,7 @@ class KubernetesSpec:
     patches: tuple[Patch, ...] = ()
     pod: tuple[tuple[str, str], ...] = ()
     affinity: str = "{}"
-    max_unavailable: int = 1
+    disruption_budget: int = 1
     resources: str = "{}"
     sidecar_resources: str = "{}"
     memory: int = 0
@@ -581,6 +582,14 @@ class ClusterSpec:
     """`maxmemory` in percent; 0 if it is a size. For pods, `settings` has the bytes. For hosts, see `on_host`."""
     memories: tuple[HostMemory, ...] = ()
     """With a share: the hosts that this run has measured."""
+    max_unavailable: MaxUnavailable = field(default_factory=MaxUnavailable)
+
+    @property
+    def most_unavailable(self) -> int:
+        """How many hosts or pods a rolling restart may take down together. A budget of 0 blocks only drains."""
+        if self.kubernetes is None:
+            return self.max_unavailable.of(sum(not host.leaving for host in self.hosts))
+        return min(self.max_unavailable.of(self.nodes_wanted), max(1, self.kubernetes.disruption_budget))
 
     @property
     def nodes_wanted(self) -> int:

@@ -268,7 +268,7 @@ class KubernetesSection(Section):
     nodeSelector: dict[str, str] = Field(default={}, description="labels of the nodes to use")
     tolerations: list[dict[str, str | int]] = Field(default=[], description="taints to tolerate")
     affinity: AffinitySection = Field(default=AffinitySection(), description="more rules for the scheduler")
-    podDisruptionBudget: BudgetSection = Field(default=BudgetSection(), description="what drains may take")
+    podDisruptionBudget: BudgetSection = Field(default=BudgetSection(), description="what drains and restarts may take")
     serviceAccountName: Annotated[str, AfterValidator(names.dotted_name)] = Field(
         default="", description="name of a ServiceAccount"
     )
@@ -372,6 +372,9 @@ class SpecSection(Section):
     )
     spread: Annotated[str, AfterValidator(word(Domain))] = Field(default="host", description="none, host, rack or zone")
     primary_zone: DomainText = Field(default="", description="the zone in which the primaries should be")
+    max_unavailable: Annotated[int | str, BeforeValidator(lambda given: str(single_values.max_unavailable(given)))] = (
+        Field(default=1, description="hosts or pods that may restart together: a number, or a share such as 34%")
+    )
     ssh: SshSection = Field(default=SshSection(), description="ssh for all hosts")
     hosts: list[HostSection] = Field(description="the machines")
     settings: dict[str, Annotated[str, BeforeValidator(single_values.setting)]] = Field(

@@ -14,6 +14,7 @@ from shardwright.spec.schema.document import InventorySection, SpecSection
 from shardwright.spec.schema.policies import ALL, NONE
 from shardwright.spec.schema.section import Section
 from shardwright.spec.text.pasted_text import REPEATED
+from shardwright.spec.values.single_values import NUMBER_OR_SHARE
 from shardwright.spec.values.value_limits import Between, Words
 
 DIALECT = "https://json-schema.org/draft/2020-12/schema"
@@ -96,6 +97,10 @@ def _short_forms(made: dict[str, Any], parts: dict[str, Any]) -> None:
         peers = parts["NetworkPolicySection"]["properties"][name]
         peers["anyOf"][-1] = {"const": ALL}
         del peers["default"]
+    made["properties"]["max_unavailable"]["anyOf"] = [
+        {"type": "integer", "minimum": 1},
+        {"type": "string", "pattern": NUMBER_OR_SHARE},
+    ]
     parts["TlsSection"]["properties"]["auth_clients"]["enum"] += [True, False]
     made["properties"]["settings"]["additionalProperties"] = {"type": ["string", "number"]}
     made["properties"]["modules"]["items"] = {"anyOf": [{"type": "string"}, {"$ref": "#/$defs/ModuleSection"}]}

@@ -155,7 +155,7 @@ class BudgetSection(Section):
     """The PodDisruptionBudget of all pods. It has no minAvailable, which would allow more with each new shard."""
 
     maxUnavailable: Annotated[int, AfterValidator(Between(0, 10_000, "disruption-budget", "pods"))] = Field(
-        default=1, description="pods that drains may take at once"
+        default=1, description="pods that drains and rolling restarts may take at once"
     )
 
 

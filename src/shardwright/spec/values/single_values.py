@@ -9,10 +9,12 @@ import re
 
 from shardwright.engines import VersionRange
 from shardwright.errors import SpecError
+from shardwright.spec.model.max_unavailable import MaxUnavailable
 from shardwright.spec.values.names import quoted, refuse
 
 MAX_SETTING = 4_096
 """Limit for the value of a setting, in characters."""
+NUMBER_OR_SHARE = r"^ *(?:([0-9]{1,9})|([0-9]{1,3}(?:\.[0-9]{1,2})?)\s?%) *$"
 
 
 def port(number: int) -> int:
@@ -61,6 +63,23 @@ def save(value: object) -> tuple[int, int]:
         hint = "for none, write  save: []" if not text else 'for example "3600 1"'
         raise refuse("save-malformed", quoted(text), 'text "SECONDS CHANGES", both at least 1', hint)
     return int(parts[1]), int(parts[2])
+
+
+def max_unavailable(value: object) -> MaxUnavailable:
+    """A number of hosts or pods, or a share of them. A fraction such as 0.5 or 1.0 could mean either, so it is rejected."""
+    code, wanted = "max-unavailable-malformed", "a whole number from 1, or a share above 0% and up to 100%"
+    hint = "write a number, such as 2, or a share, such as 34%"
+    if isinstance(value, float) and 0 < value < 1:
+        raise refuse(code, str(value), wanted, f"for a share, write {round(value * 100, 2):g}%")
+    if not isinstance(value, str | int | float):
+        raise refuse(code, "nothing (null)" if value is None else "a list or a map", wanted, hint)
+    found = quoted(value) if isinstance(value, str) else str(value).lower()
+    parts = re.fullmatch(NUMBER_OR_SHARE, str(value))
+    if parts is None or float(parts[2] or 0) > 100:
+        raise refuse(code, found, wanted, hint)
+    if not float(parts[1] or parts[2]):
+        raise refuse(code, found, wanted, "write 1: a rolling restart takes at least one host or pod")
+    return MaxUnavailable(int(parts[1])) if parts[1] else MaxUnavailable(percent=float(parts[2]))
 
 
 def option(text: str) -> str:

@@ -12,8 +12,8 @@ version_added: 0.4.0
 author: The shardwright authors (@shardwright)
 description:
   - >-
-    Restarts servers one after the other, while clients are served, and verifies the cluster. A primary hands
-    over to a replica first.
+    Restarts servers in turn, while clients are served, and verifies the cluster. A primary hands over to a
+    replica first.
   - Paths are on the control machine.
 options:
   servers:

@@ -25,6 +25,7 @@ from shardwright.model.servers import Settings
 from shardwright.model.start_state import StartState, storage_losses
 from shardwright.model.wire import Silence
 from shardwright.ports import Supervisor, Transport
+from shardwright.server.fork_memory import Fork, fork_in_pod, fork_on_host
 from shardwright.server.replies import parse_settings
 
 TIMEOUT = 5.0
@@ -67,6 +68,17 @@ class RestartNeeds:
     def memory(self) -> dict[Seat, int]:
         """Available memory in bytes on the host of each server, if known."""
         return {seat: start.memory for seat, start in self.starts.items() if start.memory}
+
+    def forks(self, views: Mapping[Seat, ObservedServer]) -> dict[Seat, Fork]:
+        """The memory that each server needs for a fork, and where it takes it."""
+        forks = {}
+        for seat, view in views.items():
+            start = self.starts.get(seat, StartState(pid=0))
+            if start.pod_memory is None:
+                forks[seat] = fork_on_host(seat, view.load, start.fork_room)
+            else:
+                forks[seat] = fork_in_pod(seat, view.load, *start.pod_memory)
+        return forks
 
     @property
     def own_settings(self) -> dict[Seat, dict[str, str]]:

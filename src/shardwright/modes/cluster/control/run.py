@@ -50,6 +50,7 @@ from shardwright.modes.cluster.plan.rolling_restart import RollingRestart
 from shardwright.modes.cluster.shard_copies import leading_nodes
 from shardwright.modes.cluster.state import ClusterState
 from shardwright.modes.cluster.topology import Topology
+from shardwright.modes.cluster.wave_advice import with_wave_advice
 from shardwright.ports import Transport
 from shardwright.waiting import Wait
 
@@ -103,10 +104,11 @@ def _foreseen(
     state = replace(state, differing=differing)
     basis_of = basis(fitted, state)
     if context.supervisor is None:
-        made = plan(fitted, state if context.closing else outdated_by_view(fitted, state))
+        expected = state if context.closing else outdated_by_view(fitted, state)
     else:
         fitted, known = restart_needs(fitted, state, context.supervisor, transport)
-        made = plan(fitted, known.add(fitted, state) if context.restarts else state)
+        expected = known.add(fitted, state) if context.restarts else state
+    made = own_plan = plan(fitted, expected)
     moves = any(phase.until in (Until.MOVED, Until.CLOSED) for phase in made.phases)  # they may bring hidden keys back
     if not moves and any(isinstance(step, Restart) for step in made.steps):
         refuse_restart_with_hidden_keys(state, transport)
@@ -119,7 +121,8 @@ def _foreseen(
     made = with_buffer_hazards(made, state.views, state.data_of, fitted.settings, replace(context, transport=transport))
     made = replace(made, phases=phases, hazards=(*hazards, *made.hazards))
     round_trip = 0.0 if made.empty else distance(state.nodes, transport, context.clock)
-    return PlanPreview(made, price_plan(made, state, transport, round_trip), basis_of)
+    cost = with_wave_advice(price_plan(made, state, transport, round_trip), own_plan, fitted, expected)
+    return PlanPreview(made, cost, basis_of)
 
 
 def form_and_verify(

@@ -3,8 +3,7 @@
 `roll` decides the order. A cluster adds these rules:
 
 - Only a shard without replicas restarts its primary directly, which needs consent by name.
-- Only servers of one host restart at the same time. The topology is made to survive the loss of one host. With two
-  hosts down, one more failure could leave a shard without a copy.
+- Hosts or pods that the run goes on without count towards `max_unavailable`.
 - A server that no deploy has started is taken over instead, always alone.
 - Servers that are empty and not in the cluster yet restart before all others. No client uses them, and without the
   restart they might not fit into the cluster, for example because of another bus port or an older version.
@@ -22,6 +21,7 @@ from shardwright.members.replication.older_replicas import engine_ranks
 from shardwright.members.replication.roll import START_LIMIT, RollingShard, may_have_damaged_aof, restart_limit, roll
 from shardwright.members.replication.sync_memory import require_sync_memory
 from shardwright.members.replication.takeover import may_have_foreign_commands
+from shardwright.members.replication.waves import WaveLimits, wave_size
 from shardwright.members.settings.restart_needs import needs_rewrite, require_upgrade_path
 from shardwright.model.frozen import frozen
 from shardwright.model.plan import Failover, Hazard, Phase, Restart, Until
@@ -63,7 +63,7 @@ def rolling_restart(topology: Topology, state: ClusterState, assignment: Assignm
     phases: list[Phase] = []
     if not state.agreed or unlinked.difference(outdated, state.stranded):
         phases.append(Phase("wait for all nodes", (), Until.READY, _limit(state, topology.nodes)))
-    for turn in roll(shards, outdated, unlinked=unlinked, domain=lambda seat: seat.host, alone=state.unmanaged):
+    for turn in roll(shards, outdated, unlinked=unlinked, limits=_limits(topology, state)):
         if isinstance(turn, Failover):
             phases.append(Phase("fail over", (turn,), Until.HANDED_OVER, failover_limit(topology)))
             leading = {name: turn.node if seat == turn.primary else seat for name, seat in leading.items()}
@@ -90,14 +90,19 @@ def restart_idle_phase(topology: Topology, state: ClusterState) -> Phase | None:
 
 
 def restart_spares_phases(topology: Topology, state: ClusterState, spares: Collection[Seat]) -> Iterator[Phase]:
-    """Restart those of the `spares` that are outdated, host by host. They come last: only data puts a change to the test."""
-    by_host: dict[str, list[Restart]] = {}
+    """Restart those of the `spares` that are outdated, in waves. They come last: only data puts a change to the test."""
+    outdated = []
     for seat in sorted(spares):
         if seat in state.nodes and state.outdated.get(seat) and seat not in state.unmanaged:
             require_upgrade_path(topology, seat, state.nodes[seat].view)
-            by_host.setdefault(seat.host, []).append(_restart_step(topology, seat, state))
-    for steps in by_host.values():
-        yield Phase("restart", tuple(steps), Until.RESTARTED, START_LIMIT + len(state.nodes))
+            outdated.append(seat)
+    for wave in _limits(topology, state).waves(outdated):
+        steps = tuple(_restart_step(topology, seat, state) for seat in wave)
+        yield Phase("restart", steps, Until.RESTARTED, START_LIMIT + len(state.nodes))
+
+
+def _limits(topology: Topology, state: ClusterState) -> WaveLimits:
+    return WaveLimits(wave_size(topology.max_unavailable, topology.down), state.forks, alone=state.unmanaged)
 
 
 def _restart_step(topology: Topology, node: Seat, state: ClusterState) -> Restart:

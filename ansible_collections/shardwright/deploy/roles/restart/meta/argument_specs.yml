@@ -5,8 +5,8 @@ argument_specs:
     short_description: Restart servers
     description:
       - >-
-        Restarts servers one after the other, while clients are served, and verifies the cluster. A primary
-        hands over to a replica first.
+        Restarts servers in turn, while clients are served, and verifies the cluster. A primary hands over
+        to a replica first.
       - Paths are on the control machine.
     author: The shardwright authors
     options:

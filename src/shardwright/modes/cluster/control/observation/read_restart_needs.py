@@ -36,6 +36,7 @@ class RestartNeeds(shared.RestartNeeds):
             storage_losses=self.storage_losses,
             own_settings=self.own_settings,
             same_program=self.same_program,
+            forks=self.forks(views),
         )
         state = replace(state, restarted=frozenset(self.restarted), supervised=frozenset(self.starts) - self.unmanaged)
         return replace(state, outdated=outdated, announce=announce, refused=refused, memory=self.memory)

@@ -126,6 +126,17 @@ class PodWait:
         self._stranded = stranded or {}
         self._work = work
 
+    def until_ready(self, names: Collection[str], limit: float) -> dict[str, PodState]:
+        """Wait until these pods are Ready, for at most `limit` seconds. Returns all pods of the cluster."""
+        wait = Wait(self._clock, limit, progress=self._progress, phase="pods")
+        for _ in wait:
+            pods = read_pods(self._api, self._cluster)
+            unready = [name for name in names if name in pods and not pods[name].ready]
+            if not unready:
+                break
+            wait.tell(f"{unready[0]} is not Ready yet")
+        return pods
+
     def until_running(
         self,
         names: Collection[str],

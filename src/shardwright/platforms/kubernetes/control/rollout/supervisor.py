@@ -1,4 +1,8 @@
-"""`PodSupervisor`: restarts servers by deleting their pods. Their StatefulSets make new ones from the newest template."""
+"""`PodSupervisor`: restarts servers by deleting their pods. Their StatefulSets make new ones from the newest template.
+
+The disruption budget does not hold up a deletion, and an eviction would need another right. So waves are planned within
+the budget, each waits until the one before is Ready, and none begins during a drain.
+"""
 
 from __future__ import annotations
 
@@ -9,6 +13,7 @@ from shardwright.model.process import SERVER, seat_name
 from shardwright.model.seat import Seat
 from shardwright.model.start_state import StartState
 from shardwright.model.takeover import OldFiles
+from shardwright.model.wording import listed
 from shardwright.platforms.kubernetes.control.client.api import Api
 from shardwright.platforms.kubernetes.control.own_objects import read_objects
 from shardwright.platforms.kubernetes.control.pods.look_pods import Places
@@ -16,11 +21,15 @@ from shardwright.platforms.kubernetes.control.pods.watch_pods import PodWait, re
 from shardwright.platforms.kubernetes.control.rollout.coming_restarts import OLD_TEMPLATE, restart_reason
 from shardwright.platforms.kubernetes.manifests import pods_of
 from shardwright.platforms.kubernetes.memory_change import lower_limit, oversized_settings
+from shardwright.platforms.kubernetes.pod_names import declared_seats
 from shardwright.platforms.kubernetes.pods import PodState
 from shardwright.platforms.kubernetes.terminating_claims import claim_losses
 from shardwright.server.start_lines import start_lines
 from shardwright.spec.checks.expose import ENDPOINT_TYPE
 from shardwright.spec.model import ClusterSpec
+
+READY_LIMIT = 30.0
+"""Seconds for the pods of a wave to become Ready once their servers are in sync. The probe runs every 5 s."""
 
 
 class PodSupervisor:
@@ -59,6 +68,7 @@ class PodSupervisor:
         self._api, self._wait, self._spec = api, wait, spec
         self._cluster, self._image = spec.name, pods_of(spec).image
         self._lines, self._named, self._places = start_lines(configuration), named, places
+        self._last_wave: Collection[str] = ()
 
     def started(self) -> Mapping[Seat, StartState]:
         """See `ports.Supervisor.started`.
@@ -96,20 +106,31 @@ class PodSupervisor:
                 oversized=oversized_settings(self._spec, pod) if is_old else frozenset(),
                 lower_limit=lower_limit(self._spec, pod) if is_old else 0,
                 pulls=pulls,
+                pod_memory=(pod.memory, pods_of(self._spec).memory_request),
             )
         return found
 
     def restart(self, nodes: Collection[Seat]) -> Mapping[Seat, str]:
         """See `ports.Supervisor.restart`."""
+        names = [seat.name for seat in nodes]
         try:
-            self._before_restart([seat.name for seat in nodes])
+            pods = self._wait.until_ready(self._last_wave, READY_LIMIT)
+            if drained := self._drained(pods):
+                return dict.fromkeys(nodes, f"something else is deleting {listed(drained)}: wait until that has ended")
+            self._last_wave = names
+            self._before_restart(names)
             old = {pod.name: pod.uid for pod in read_pods(self._api, self._cluster).values()}
             for seat in nodes:
                 self._api.delete("Pod", seat.name, old.get(seat.name, ""))
-            self._wait.until_running([seat.name for seat in nodes], but=old)
+            self._wait.until_running(names, but=old)
         except ShardwrightError as error:
             return dict.fromkeys(nodes, error.message)
         return {}
+
+    def _drained(self, pods: Mapping[str, PodState]) -> list[str]:
+        """The members that are being deleted, but still serve. The plan has counted on them."""
+        members = [pods[seat.name] for seat in declared_seats(self._spec) if seat.name in pods]
+        return [pod.name for pod in members if pod.leaving and pod.ready]
 
     def take_over(self, node: Seat, files: OldFiles) -> str:  # noqa: ARG002
         """See `ports.Supervisor.take_over`. No plan asks for it: `started` gives no pod an `old_runner`."""
