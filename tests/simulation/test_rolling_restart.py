@@ -279,3 +279,13 @@ def test_a_restarted_replica_does_not_wait_for_others_to_share_its_sync(delay: s
     assert {stale[seat.name] >= 50 for seat in scene.cluster.seats} == {is_awaited}
     assert {server.settings["repl-diskless-sync-max-replicas"] for server in scene.cluster.servers} == {"0"}
     assert "max-replicas" not in str(outcome.phases), "a later phase had to undo it"
+
+
+@pytest.mark.parametrize("seed", [0, 1])
+def test_a_handover_ends_only_when_all_nodes_know_of_it(seed: int) -> None:
+    """Only that wait spreads the news. Without it, Redis takes up to half a node timeout, in a phase that no plan has."""
+    slow_links = replace(CALM, seed=seed, delay=(0.005, 0.03))
+    scene = Scene(topology(3, 1), ("redis", "7.0.15"), ("redis", "7.0.15"), slow_links)
+    outcome, _ = scene.roll()
+    assert "wait for all nodes" not in [phase.name for phase in outcome.phases]
+    scene.judged()

@@ -70,14 +70,18 @@ def syncing_at_once(primaries: Sequence[Seat], transport: Transport) -> Iterator
 
 
 class RestartWait:
-    """One wait of a rolling restart, for `phase`, which was planned on `before`."""
+    """One wait of a rolling restart, for `phase`, which was planned on `before`.
+
+    Attributes:
+        excused: replicas that need no link yet, because only their own restart may bring it back.
+    """
 
     def __init__(self, topology: Topology, phase: Phase, before: ClusterState) -> None:
         self._topology = topology
         self._before = before
         self._restarted = {step.node for step in phase.steps if isinstance(step, Restart)}
         self._led = {step.node for step in phase.steps if isinstance(step, Failover)}
-        self._excused = {*before.outdated, *before.stranded} - self._restarted
+        self.excused = {*before.outdated, *before.stranded} - self._restarted
         self._offsets: dict[Seat, int] = {}
 
     def failovers_done(self, state: ClusterState) -> bool:
@@ -116,7 +120,7 @@ class RestartWait:
         """
         if self._has_new_node(state):  # the next plan joins it, before any other restart
             whole = {seat: lack for seat, lack in whole.items() if seat in state.silences}
-        unmet = {e: lack for e, lack in whole.items() if not (e in self._excused and lack is Lack.UNLINKED)}
+        unmet = dict(whole)
         for seat in sorted(self._led):
             if seat not in state.nodes or not state.nodes[seat].slots:
                 unmet[seat] = "is not the primary yet"

@@ -8,7 +8,7 @@ wait for `WHOLE` takes one only when every node passes a short check.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Collection, Mapping
 
 from shardwright.members.replication.control.loop_watch import LoopWatch, StrandedWatch
 from shardwright.members.replication.control.server_work import ServerWork
@@ -172,7 +172,7 @@ class PhaseWait:
                 return None, away
             state = read_state(self._topology, self._transport)
             alone = phase.until is Until.STARTED
-            lacks = returning.lacks(state, {} if alone else not_whole(self._topology, state))
+            lacks = returning.lacks(state, {} if alone else not_whole(self._topology, state, returning.excused))
             late = phase.until is Until.HANDED_OVER and returning.failovers_done(state)
         else:
             state = read_state(self._topology, self._transport)
@@ -237,8 +237,11 @@ def _placed(peer: PeerView, node: NodeState) -> bool:
     return not peer.handshake and (peer.address, peer.bus_port) == (node.view.address, node.view.myself.bus_port)
 
 
-def not_whole(topology: Topology, state: ClusterState) -> Unmet:
-    """What each node lacks for the cluster to match the topology, by every node's own view. Empty if it matches."""
+def not_whole(topology: Topology, state: ClusterState, excused: Collection[Seat] = ()) -> Unmet:
+    """What each node lacks for the cluster to match the topology, by every node's own view. Empty if it matches.
+
+    The replicas in `excused` need no link to their primary.
+    """
     ids = {node: state.nodes[node].id for node in topology.nodes if node in state.nodes}
     unmet: dict[Seat, str] = {e: f"{s.reason}: {s.detail}" for e, s in state.silences.items()}
     for seat, node_id in ids.items():
@@ -261,6 +264,7 @@ def not_whole(topology: Topology, state: ClusterState) -> Unmet:
             placed = leader is not None and (member.seat == leader or member.primary_id == state.nodes[leader].id)
             if not placed and member.seat not in later:
                 unmet.setdefault(member.seat, f"has not taken its role in {shard.name} yet")
+    unmet = {seat: lack for seat, lack in unmet.items() if not (seat in excused and lack is Lack.UNLINKED)}
     if not unmet and state.uncovered:
         unmet[topology.nodes[0]] = f"{len(state.uncovered):,} slots have no owner"
     if not unmet and not state.agreed:
