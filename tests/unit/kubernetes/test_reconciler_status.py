@@ -273,13 +273,14 @@ def sets_of(pods, *, stopped=False):
     return [SetState(f"cache-{shard}", shard, range(pods), 2, None, stopped, False) for shard in "ab"]
 
 
-def test_each_scaling_to_zero_gets_one_event_however_often_the_deploy_is_tried(bench):
+@pytest.mark.parametrize("place", ["shop", "."])
+def test_each_scaling_to_zero_gets_one_event_however_often_the_deploy_is_tried(bench, place):
     for pods in (2, 0, 0, 2, 0):
-        bench.reporter.deploy_finds(bench.status(), sets_of(pods), "shop")
+        bench.reporter.deploy_finds(bench.status(), sets_of(pods), place)
     assert bench.reasons == ["ScaledDown", "ScaledDown"]
     _, message = bench.events[0]
     assert "cache-a, cache-b" in message
-    assert "  shardwright stop shop --allow stops-servers  " in message
+    assert f"  shardwright stop {place} --allow stops-servers  " in message
     assert message.endswith("kubectl annotate -n pods configmap cache-status shardwright/paused=true")
 
 

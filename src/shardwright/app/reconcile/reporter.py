@@ -136,7 +136,8 @@ class Reporter:
         is_stopped = any(one.stopped for one in sets)  # then the deploy is refused
         empty = [] if is_stopped else [one.name for one in sets if not one.ordinals]
         if empty and not self._had_empty_sets:
-            stop = self._wording(status, "")(f"shardwright stop {place} --allow {HazardKind.STOPS_SERVERS}")
+            # The wording would take the consent for one that the reconciler needs.
+            stop = self._wording(status, "")(f"shardwright stop {place}") + f" --allow {HazardKind.STOPS_SERVERS}"
             message = (
                 f"somebody has scaled {listed(empty, 3)} to 0; the reconciler starts the pods again. To keep them down, "
                 f"run:  {stop}  Or pause the reconciler before you scale:  "
