@@ -1,4 +1,4 @@
-"""A deploy restarts twelve hosts in waves under a writer, and one of them dies in the middle of its wave."""
+"""pyinfra restarts twelve hosts in waves under a writer. One dies in the middle of its wave, and Ansible does the rest."""
 
 from contextlib import suppress
 
@@ -56,7 +56,8 @@ def test_a_host_dies_in_its_wave_and_the_next_deploy_does_the_rest(lab, tmp_path
 
         lab.start(victim)
         done = {fleet.servers[host, 6379].info("server")["run_id"] for host in touched}
-        assert fleet.must("deploy", ".").proved
+        rest = fleet.play("--forks", "12")
+        assert rest.code == 0, rest
     assert restarted(hosts) == dict.fromkeys(hosts, True)
     assert done <= fleet.run_ids()
     assert len(writer.acknowledged) > 100

@@ -182,10 +182,7 @@ _ONLY_NEW = {"security": {"password": {"env": "NEW"}}}
 _SNAPSHOTS, _AOF = ({"persistence": {"aof": aof, "save": ["3600 1"]}} for aof in (False, True))
 _PLAIN, _BESIDE, _ONLY_TLS = {"tls": False}, *({"tls": {"port_offset": 100, "plain": plain}} for plain in (True, False))
 _DOWN = {"way_out": "shardwright (start|deploy)", "surveyed": True}
-_IN_WAVES = {
-    "hosts": [{**host, "zone": zone} for host, zone in zip(hosts(6, 1), "aaabbb", strict=True)],
-    "max_unavailable": 3,
-}
+_IN_WAVES = {"hosts": hosts(6, 1), "max_unavailable": 2}
 IN_ALL_MODES = {
     "user of an application": Edit(change=users("app")),
     "user turned off": Edit(users("app"), {"users": {"app": {"role": "none"}}}),

@@ -10,7 +10,8 @@ from pathlib import Path
 import redis
 from tests.kit.conditions.slow_shards import slow_settings
 from tests.kit.lab import LabHost
-from tests.kit.projects.environments import CANARY, Environment, Result, client
+from tests.kit.projects.ansible_runs import Played
+from tests.kit.projects.environments import CANARY, Result, client
 from tests.kit.waiting import wait_for
 
 KEYS = 4000
@@ -19,7 +20,7 @@ LIMIT = 1800
 """Seconds for one command."""
 
 
-class SlowFleet(Environment):
+class SlowFleet(Played):
     """Change `spec` as you like: `save` and `must` write it to `cluster.yml`."""
 
     def __init__(self, directory: Path, hosts: Sequence[LabHost], sync: float, instances: int = 1) -> None:

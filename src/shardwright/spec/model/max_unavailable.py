@@ -19,5 +19,5 @@ class MaxUnavailable:
         """How many of `total` hosts or pods. A share is a limit, so it is rounded down, but never to none."""
         if not self.percent:
             return min(self.number, max(1, total))
-        hundredths = round(self.percent * 100)  # whole numbers have no rounding errors
-        return max(1, total * hundredths // 10_000)
+        millionths = round(self.percent * 10_000)  # whole numbers have no rounding errors
+        return max(1, total * millionths // 1_000_000)

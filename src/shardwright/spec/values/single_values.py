@@ -14,7 +14,7 @@ from shardwright.spec.values.names import quoted, refuse
 
 MAX_SETTING = 4_096
 """Limit for the value of a setting, in characters."""
-NUMBER_OR_SHARE = r"^ *(?:([0-9]{1,9})|([0-9]{1,3}(?:\.[0-9]{1,2})?)\s?%) *$"
+NUMBER_OR_SHARE = r"^ *(?:([0-9]{1,9})|([0-9]{1,3}(?:\.[0-9]{1,4})?)\s?%) *$"
 
 
 def port(number: int) -> int:
@@ -71,8 +71,10 @@ def max_unavailable(value: object) -> MaxUnavailable:
     hint = "write a number, such as 2, or a share, such as 34%"
     if isinstance(value, float) and 0 < value < 1:
         raise refuse(code, str(value), wanted, f"for a share, write {round(value * 100, 2):g}%")
+    if value is None:
+        raise refuse(code, "nothing (null)", wanted, "remove the line to get the default")
     if not isinstance(value, str | int | float):
-        raise refuse(code, "nothing (null)" if value is None else "a list or a map", wanted, hint)
+        raise refuse(code, "a list or a map", wanted, hint)
     found = quoted(value) if isinstance(value, str) else str(value).lower()
     parts = re.fullmatch(NUMBER_OR_SHARE, str(value))
     if parts is None or float(parts[2] or 0) > 100:
