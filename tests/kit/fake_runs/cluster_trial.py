@@ -73,6 +73,9 @@ class ClusterTrial(Trial):
         failure = super().run_first()
         self.open_slots = {slot for server in self.cluster.servers for slot in (*server.migrating, *server.importing)}
         self.has_elections_off = any(s.settings["cluster-replica-no-failover"] == "yes" for s in self.cluster.servers)
+        # A manual failover takes milliseconds. No real command starts so soon that its proof would meet it.
+        if self.effects.fatal and self.effects.fatal.name == "CLUSTER FAILOVER":
+            self.clock.sleep(0.1)
         return failure
 
     def is_replaceable(self, victim: FakeServer) -> bool:
