@@ -96,9 +96,9 @@ def refusal(name: str, value: str, settings: dict[str, str], product: str, versi
     failed = f"ERR CONFIG SET failed (possibly related to argument '{name}') - "
     if not _live(kept, product, version):
         return failed + "can't set immutable config"
-    if kept in _NUMBERS and not value.lstrip("-").isdigit():
+    if kept in _NUMBERS and not shown(kept, value).lstrip("-").isdigit():
         return failed + "argument couldn't be parsed into an integer"
-    if kept in _NUMBERS and int(value) < 0:
+    if kept in _NUMBERS and value.startswith("-"):
         return failed + "argument must be between 0 and 9223372036854775807 inclusive"
     is_switch = _COMMON.get(kept, settings[kept]) in ("yes", "no") and kept != "tls-auth-clients"
     if is_switch and value not in ("yes", "no"):

@@ -12,7 +12,7 @@ from tests.kit.fake_sentinels.process import Address
 if TYPE_CHECKING:
     from tests.kit.fake_sentinels.sentinel import Sentinel
 
-_REPLICA = re.compile(r"ip=([\d.]+),port=(\d+)")
+_REPLICA = re.compile(r"ip=([^,]+),port=(\d+)")
 ELECTION_LIMIT = 10.0
 
 

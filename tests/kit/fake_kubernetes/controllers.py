@@ -1,0 +1,295 @@
+"""`FakeKubernetes`: the StatefulSet controller, a provisioner of local volumes, the scheduler and the kubelets."""
+
+from __future__ import annotations
+
+import hashlib
+import json
+import re
+from base64 import b64decode
+from collections.abc import Sequence
+from dataclasses import dataclass, field
+
+from tests.kit.fake_cluster.server import FakeServer
+from tests.kit.fake_kubernetes.api import EPOCH, NAMESPACE, FakeApi
+from tests.kit.fake_kubernetes.servers import ClusterServers, SentinelServers
+
+TICK, NOTICE = 0.5, 30.0
+HOST, SHARD = "kubernetes.io/hostname", "shardwright/shard"
+CLAIM = "PersistentVolumeClaim"
+CONFIG, SECRET = "/etc/shardwright", "/etc/shardwright-secret"
+ENGINES = {
+    "valkey/valkey:8.1": ("valkey", "8.1.4"),
+    "valkey/valkey:9.1": ("valkey", "9.1.2"),
+    "redis:7.2": ("redis", "7.2.7"),
+}
+"""The images that the nodes can pull, with product and version."""
+_KEPT_CLASS = {"annotations": {"storageclass.kubernetes.io/is-default-class": "true"}, "name": "kept"}
+
+
+@dataclass
+class Sandbox:
+    """What a kubelet has of one member. `files` are the mounted ones by path; they stay if their object is deleted."""
+
+    uid: str
+    files: dict[str, str] = field(default_factory=dict)
+    started: str = ""
+
+
+class FakeKubernetes:
+    """Five nodes. Kubelets update the files of their pods at once, and know no hooks or limits.
+
+    Attributes:
+        crashing: the pods whose servers end at each start.
+        sandboxes: by the name of the pod.
+    """
+
+    def __init__(self, *, sharded: bool) -> None:
+        self.servers = ClusterServers() if sharded else SentinelServers()
+        self.clock = self.servers.clock
+        self.api = FakeApi(self.clock)
+        self.crashing: set[str] = set()
+        self.sandboxes: dict[str, Sandbox] = {}
+        self._volumes: dict[str, str] = {}
+        for name in ("n1", "n2", "n3", "n4", "n5"):
+            self.api.put(
+                "Node", {"metadata": {"name": name, "labels": {HOST: name}}, "status": self._condition("True")}
+            )
+        self.api.put("StorageClass", {"metadata": _KEPT_CLASS, "reclaimPolicy": "Retain"})
+        self.clock.every(TICK, self.tick)
+
+    @property
+    def members(self) -> dict[str, dict]:
+        return {
+            name: pod for name, pod in sorted(self.api.objects["Pod"].items()) if SHARD in pod["metadata"]["labels"]
+        }
+
+    def server(self, pod: str):
+        return self.servers.processes_of(pod)["server"]
+
+    def lose_node(self, node: str, *, fenced: bool) -> None:
+        """Turn a node off. With `fenced`, somebody says so."""
+        taints = [{"key": "node.kubernetes.io/out-of-service"}] if fenced else []
+        self.api.change("Node", node, {"status": self._condition("Unknown"), "spec": {"taints": taints}})
+        for name, pod in self.members.items():
+            if pod["spec"].get("nodeName") == node:
+                for process in self.servers.processes_of(name).values():
+                    self.servers.kill(process, host_lost=True)
+                self.api.change("Pod", name, {"status": {"conditions": [{"type": "Ready", "status": "False"}]}})
+        self.clock.sleep(NOTICE)
+
+    def crash(self, pod: str) -> None:
+        """From now on, the server of this pod ends at each start. The others get time to notice."""
+        self.crashing.add(pod)
+        self.clock.sleep(NOTICE)
+
+    def replica(self) -> str:
+        """The last pod that has one; else the only pod."""
+        servers = {name: self.server(name) for name in self.members}
+        return max(servers, key=lambda name: (_is_replica(servers[name]), name))
+
+    def tick(self) -> None:
+        self._end_pods()
+        for stateful_set in [*self.api.objects["StatefulSet"].values()]:
+            self._control(stateful_set)
+        for name, pod in sorted(self.api.objects["Pod"].items()):
+            if not pod["spec"].get("nodeName"):
+                self._schedule(name, pod)
+            elif pod["spec"]["nodeName"] in self._working_nodes:
+                self.api.change("Pod", name, {"status": self._run(name, pod)})
+        ready = [{"targetRef": {"name": name}} for name, pod in self.members.items() if is_ready(pod)]
+        labels = {"kubernetes.io/service-name": "cache"}
+        self.api.objects["EndpointSlice"]["cache"] = {"metadata": {"labels": labels}, "endpoints": ready}
+
+    def mount(self, name: str) -> dict[str, str] | None:
+        """Update the files of a member, and return them; None if it has never had them."""
+        pod = self.api.objects["Pod"][name]
+        sandbox = self.sandboxes.get(name)
+        files, is_whole = dict(sandbox.files) if sandbox else {}, True
+        volumes = {volume["name"]: volume for volume in pod["spec"]["volumes"]}
+        for mount in server_of(pod)["volumeMounts"]:
+            volume, directory = volumes[mount["name"]], mount["mountPath"]
+            if "configMap" in volume:
+                found = self.api.objects["ConfigMap"].get(volume["configMap"]["name"])
+            elif "secret" in volume:
+                found = self.api.objects["Secret"].get(volume["secret"]["secretName"])
+            else:
+                continue
+            if found is None:
+                is_whole = False
+                continue
+            files = {path: text for path, text in files.items() if not path.startswith(f"{directory}/")}
+            for key, text in found["data"].items():
+                files[f"{directory}/{key}"] = b64decode(text).decode() if "secret" in volume else text
+        if sandbox is None and not is_whole:
+            return None
+        self.sandboxes.setdefault(name, Sandbox(pod["metadata"]["uid"])).files = files
+        return files
+
+    def output(self, pod: str, command: Sequence[str]) -> bytes:
+        """The first line that a command prints in a pod."""
+        if "sha256sum" in command[2]:
+            files = self.mount(pod)
+            return hashlib.sha256("".join(files.get(path, "") for path in command[4:]).encode()).hexdigest().encode()
+        return {"reach": b"+PONG", "link-age": b"1"}.get(command[2], b"")
+
+    def script(self, pod: str, text: str) -> list[str]:
+        """The lines that a script prints in a pod."""
+        if text.endswith("--version"):
+            return [_version_line(server_of(self.api.objects["Pod"][pod])["image"])]
+        if owner := re.search(rf" {NAMESPACE}/(cache-\S+)", text):
+            return [*self._survey(self.server(owner[1])), "marked", "done"]
+        return []
+
+    def _survey(self, server) -> list[str]:
+        now, disk = EPOCH + self.clock.now(), self.servers.disk(server)
+        if server.aof is None:
+            return ["empty"]
+        lines = [f"clock {now:.3f}", f"clock {now:.3f}", "now format 1"]
+        lines += [f"now aof {EPOCH + server.last_write + 0.001:.3f} {len(server.aof.keys)} tail 0 1"]
+        lines += ["now crashed"] * disk.crashed + ["now replica"] * disk.replica
+        lines += [f"now follows {disk.follows[0]} {disk.follows[1]}"] if disk.follows else []
+        return lines + [f"node {line}" for line in disk.nodes.splitlines()]
+
+    def _condition(self, ready: str) -> dict:
+        return {"conditions": [{"type": "Ready", "status": ready, "lastTransitionTime": self.api.now}]}
+
+    @property
+    def _working_nodes(self) -> list[str]:
+        return [name for name, node in self.api.objects["Node"].items() if is_ready(node)]
+
+    def _end_pods(self) -> None:
+        pods = self.api.objects["Pod"]
+        for name, pod in [*pods.items()]:
+            node = pod["spec"].get("nodeName")
+            if "deletionTimestamp" in pod["metadata"] and (not node or node in self._working_nodes):
+                self.api.remove("Pod", name)
+        for name, sandbox in [*self.sandboxes.items()]:
+            if name not in pods or pods[name]["metadata"]["uid"] != sandbox.uid:
+                del self.sandboxes[name]
+                for process in self.servers.processes_of(name).values():
+                    self.servers.stop(process)
+        for name, claim in [*self.api.objects[CLAIM].items()]:
+            if "deletionTimestamp" in claim["metadata"] and name.removeprefix("data-") not in pods:
+                self.api.remove(CLAIM, name)
+
+    def _control(self, stateful_set: dict) -> None:
+        api, metadata, spec = self.api, stateful_set["metadata"], stateful_set["spec"]
+        template, owners = spec["template"], {"ownerReferences": [{"uid": metadata["uid"]}]}
+        revision = f"{metadata['name']}-{hashlib.sha256(json.dumps(template, sort_keys=True).encode()).hexdigest()[:8]}"
+        if revision not in api.objects["ControllerRevision"]:
+            own = {"name": revision, "labels": template["metadata"]["labels"], **owners}
+            api.put("ControllerRevision", {"metadata": own, "data": {"spec": {"template": template}}})
+        status = {"observedGeneration": metadata["generation"], "updateRevision": revision}
+        api.change("StatefulSet", metadata["name"], {"status": status})
+        first = spec.get("ordinals", {}).get("start", 0)
+        names = [f"{metadata['name']}-{first + n}" for n in range(spec.get("replicas", 1))]
+        for name, pod in [*api.objects["Pod"].items()]:
+            if name.rpartition("-")[0] == metadata["name"] and "deletionTimestamp" not in pod["metadata"]:
+                api.change("Pod", name, {"metadata": owners})
+                if name not in names:
+                    api.delete("Pod", name)
+        for name in names:
+            if name in api.objects["Pod"]:
+                continue
+            volumes = [*template["spec"]["volumes"]]
+            for claim in spec.get("volumeClaimTemplates", ()):
+                volumes.append({"name": "data", "persistentVolumeClaim": {"claimName": f"data-{name}"}})
+                if f"data-{name}" not in api.objects[CLAIM]:
+                    own = {"name": f"data-{name}", "labels": spec["selector"]["matchLabels"]}
+                    api.put(CLAIM, {"metadata": own, "spec": {"storageClassName": "kept", **claim["spec"]}})
+            labels = {**template["metadata"]["labels"], "controller-revision-hash": revision}
+            own = {**template["metadata"], "name": name, "labels": labels, **owners}
+            api.put("Pod", {"metadata": own, "spec": {**template["spec"], "volumes": volumes}})
+
+    def _schedule(self, name: str, pod: dict) -> None:
+        """The members of a shard get different nodes. A volume stays on the node of its first pod."""
+        api, shard = self.api, pod["metadata"]["labels"].get(SHARD)
+        claim = api.objects[CLAIM].get(f"data-{name}")
+        volume = claim["spec"].get("volumeName") if claim else None
+        placed = [(one["spec"].get("nodeName"), one["metadata"]["labels"][SHARD]) for one in self.members.values()]
+        free = [node for node in self._working_nodes if (node, shard) not in placed]
+        if volume:
+            term = api.objects["PersistentVolume"][volume]["spec"]["nodeAffinity"]["required"]["nodeSelectorTerms"][0]
+            free = [node for node in free if node in term["matchExpressions"][0]["values"]]
+        if not free:
+            api.change(
+                "Pod", name, {"status": {"conditions": [{"reason": "Unschedulable", "message": "no node fits"}]}}
+            )
+            return
+        node = min(free, key=[one for one, _ in placed].count)
+        api.change("Pod", name, {"spec": {"nodeName": node}, "status": {"conditions": []}})
+        if claim and not volume:
+            volume = f"pvc-{claim['metadata']['uid']}"
+            terms = [{"matchExpressions": [{"key": HOST, "operator": "In", "values": [node]}]}]
+            affinity = {"nodeAffinity": {"required": {"nodeSelectorTerms": terms}}}
+            api.put("PersistentVolume", {"metadata": {"name": volume}, "spec": affinity})
+            api.change(CLAIM, f"data-{name}", {"spec": {"volumeName": volume}})
+
+    def _run(self, name: str, pod: dict) -> dict:
+        """Start what does not run, and return the status of the pod."""
+        container = server_of(pod)
+        if container["image"] not in ENGINES:
+            return _status({"waiting": {"reason": "InvalidImageName", "message": "there is no such image"}})
+        if "shardwright/module-trial" in pod["metadata"]["labels"]:
+            return _status({"terminated": {"message": f"started: {_version_line(container['image'])}"}})
+        if SHARD not in pod["metadata"]["labels"]:
+            return _status({"running": {}})
+        files = self.mount(name)
+        if files is None:
+            return _status({"waiting": {"reason": "ContainerCreating"}})
+        processes = self.servers.processes_of(name)
+        volume = self.api.objects[CLAIM].get(f"data-{name}", pod)["metadata"]["uid"]
+        if self._volumes.setdefault(name, volume) != volume:
+            self._volumes[name] = volume
+            for process in processes.values():
+                self.servers.wipe(process)
+        server, sandbox = processes["server"], self.sandboxes[name]
+        self.servers.programs[name] = ENGINES[container["image"]]
+        if any(one["name"] == "sentinel" for one in pod["spec"].get("initContainers", ())):
+            self.servers.files[processes["sentinel"].seat] = files[f"{SECRET}/sentinel.conf"]
+            self.servers.start(processes["sentinel"])
+        self.servers.files[server.seat] = server_file(name, files) + self.servers.own_line(name)
+        if name in self.crashing or not (server.running or self.servers.can_start(server.seat)):
+            self.servers.kill(server)
+            return _status({"waiting": {"reason": "CrashLoopBackOff", "message": "it ends at each start"}})
+        if not server.running:
+            sandbox.started = self.api.now
+            self.servers.start(server)
+        return _status({"running": {"startedAt": sandbox.started}}, started=server.running, ready=_serves(server))
+
+
+def server_of(pod: dict) -> dict:
+    return next(container for container in pod["spec"]["containers"] if container["name"] == "server")
+
+
+def server_file(pod: str, files: dict[str, str]) -> str:
+    """The configuration with which the server of a pod would start now."""
+    public = files.get(f"{CONFIG}/{pod}.conf") or files[f"{CONFIG}/server.conf"]
+    return public + files.get(f"{SECRET}/server.conf", "")
+
+
+def is_ready(found: dict) -> bool:
+    return any(one.get("status") == "True" for one in found.get("status", {}).get("conditions", ()))
+
+
+def _is_replica(server) -> bool:
+    return server.myself.replica if isinstance(server, FakeServer) else bool(server.replication.primary)
+
+
+def _serves(server) -> bool:
+    if not server.running:
+        return False
+    if isinstance(server, FakeServer):
+        return _is_replica(server) or bool(server.owned)
+    return not _is_replica(server) or server.replication.has_copied
+
+
+def _status(state: dict, *, started: bool = False, ready: bool = False) -> dict:
+    container = {"name": "server", "state": state, "started": started, "imageID": "pulled", "containerID": "server"}
+    conditions = [{"type": "Ready", "status": str(ready)}]
+    return {"podIP": "10.244.0.1", "containerStatuses": [container], "conditions": conditions}
+
+
+def _version_line(image: str) -> str:
+    product, version = ENGINES[image]
+    return f"{product.title()} server v={version} sha=00000000:0 malloc=libc bits=64 build=0"

@@ -1,0 +1,179 @@
+"""`Deployment`: runs the real verbs, and the reconciler's deploy, on a `FakeKubernetes`. It opens no socket."""
+
+from __future__ import annotations
+
+import json
+import pickle
+import socket
+import ssl
+from collections.abc import Callable, Iterator, Mapping
+from contextlib import ExitStack, contextmanager
+from functools import cache
+from pathlib import Path
+from unittest.mock import patch
+
+from tests.kit.fake_cluster.transport import Killed
+from tests.kit.fake_kubernetes.api import EPOCH, NAMESPACE, merged
+from tests.kit.fake_kubernetes.controllers import FakeKubernetes
+from tests.kit.fake_runs.effects import Effects
+
+from shardwright.adapters.clock import RealClock
+from shardwright.app.environment import Environment
+from shardwright.app.front_end import FrontEnd
+from shardwright.app.reconcile.unattended import Deployed, deploy_unattended
+from shardwright.app.request import Request
+from shardwright.app.run import Outcome, run
+from shardwright.app.session import Session
+from shardwright.model.progress import no_progress
+from shardwright.model.run import Command
+from shardwright.model.seat import Seat
+from shardwright.model.wire import Silence
+from shardwright.platforms.kubernetes.control.client.api import Api
+from shardwright.platforms.kubernetes.control.client.credentials import Login
+from shardwright.platforms.kubernetes.control.client.port_forward import PodStreams
+from shardwright.platforms.kubernetes.control.client.replies import Reply
+from shardwright.platforms.kubernetes.control.records.lease import LeaseLock
+from shardwright.spec.load import loads
+
+SPEC = {
+    "name": "cache",
+    "platform": "kubernetes",
+    "engine": "valkey",
+    "kubernetes": {
+        "namespace": NAMESPACE,
+        "access": "port-forward",
+        "image": "valkey/valkey:8.1",
+        "resources": {"limits": {"memory": "1Gi"}},
+    },
+    "settings": {"maxmemory": "600mb"},
+    "security": {"password": {"env": "PASSWORD"}},
+}
+MODES = {
+    "cluster": {"shards": 3, "replicas": 1},
+    "sentinel": {"mode": "sentinel", "replicas": 2},
+    "standalone": {"mode": "standalone"},
+}
+KEYS = {f"key-{n}": f"value-{n}" for n in range(12)}
+_PASSWORDS = {"PASSWORD": "the-first-password-0123456789", "NEXT": "the-second-password-0123456789"}
+_LOGIN = Login("https://kubernetes.invalid", "fake", NAMESPACE, ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT))
+
+
+class Deployment:
+    """The cluster ``cache`` in one of the `MODES`. Each verb takes an `edit`, a merge patch for `fields`.
+
+    Attributes:
+        fields: its cluster.yml.
+        after_effect: is called after each write to the API, and each change of a server. It may raise `Killed`.
+        fault: may answer a request with a status code, in place of the API.
+        warnings: those of all runs.
+    """
+
+    def __init__(self, mode: str, edit: Mapping | None = None) -> None:
+        self.mode, self.fields = mode, merged(SPEC | MODES[mode], edit or {})
+        self.kubernetes = FakeKubernetes(sharded=mode == "cluster")
+        self.api, self.clock = self.kubernetes.api, self.kubernetes.clock
+        self.after_effect: Callable[[], object] = tuple
+        self.fault: Callable[[str, str], int | None] | None = None
+        self.warnings: list[str] = []
+
+    def environment(self, edit: Mapping | None = None) -> Environment:
+        text = json.dumps(merged(self.fields, edit or {}))
+        return Environment(Path("cluster.yml"), loads(text, env=_PASSWORDS)[0])
+
+    def run(self, command: Command, edit: Mapping | None = None, **options: object) -> Outcome:
+        with self._in_memory():
+            front_end = FrontEnd(warn=self.warnings.append, records=False)
+            return run(self.environment(edit), Request(command, **options), front_end)
+
+    def deploy(self, edit: Mapping | None = None, **options: object) -> Outcome:
+        return self.run(Command.DEPLOY, edit, **options)
+
+    def reconcile(self, edit: Mapping | None = None, allow: tuple[str, ...] = ()) -> Deployed:
+        with self._in_memory():
+            environment = self.environment(edit)
+            return deploy_unattended(environment, allow, no_progress, volumes=(), quiet_pods=None, look_again=id)
+
+    def write_keys(self) -> None:
+        """Send each of `KEYS` to all servers. The one that may take it does."""
+        environment = self.environment()
+        seats = [Seat(name, name) for name in self.kubernetes.members]
+        environment = Environment(environment.path, environment.spec, places=self.kubernetes.servers)
+        transport = self.kubernetes.servers.transport(environment, environment.spec.security.login, Effects())
+        transport.ask(dict.fromkeys(seats, tuple(("SET", *pair) for pair in KEYS.items())), timeout=1)
+        transport.close()
+        self.clock.sleep(2)
+
+    @contextmanager
+    def _in_memory(self) -> Iterator[None]:
+        kubernetes, clock, is_killed = self.kubernetes, self.clock, []
+
+        def require_life() -> None:
+            if is_killed:  # so the `finally` blocks of the run do nothing
+                raise Killed
+
+        def after_effect() -> None:
+            try:
+                self.after_effect()
+            except Killed:
+                is_killed.append(True)
+                raise
+
+        def exchange(api: Api, _login: Login, method: str, target: str, body: bytes, content_type: str) -> Reply:
+            require_life()
+            if self.fault and (code := self.fault(method, target)):
+                return Reply(code, b'{"kind": "Status", "message": "a fault"}', "application/json")
+            writes = len(self.api.writes)
+            code, answer = self.api.answer(method, target, body.decode(), content_type)
+            if len(self.api.writes) > writes:
+                after_effect()
+            return Reply(code, json.dumps(answer).encode(), "application/json")
+
+        def open_transport(session: Session, login) -> object:
+            transport = kubernetes.servers.transport(session.environment, login, Effects(after_each=after_effect))
+            ask = transport.ask
+
+            def ask_living(requests, *, timeout):
+                require_life()
+                down = {seat: Silence(seat, "unreachable", "it is down") for seat in requests if seat in session.down}
+                for seat in requests.keys() - down.keys():
+                    if seat.name.partition("/")[0] not in session.platform.places.endpoints:
+                        down[seat] = Silence(seat, "unresolved", "it has no Service")
+                return ask({seat: one for seat, one in requests.items() if seat not in down}, timeout=timeout) | down
+
+            transport.ask = ask_living
+            return transport
+
+        replacements = (
+            (RealClock, "now", lambda _: clock.now()),
+            (RealClock, "sleep", lambda _, seconds: clock.sleep(max(seconds, min(10 * seconds, 0.5)))),
+            (Api, "_exchange", exchange),
+            (Api, "run_parallel", lambda _, work, items: [*map(work, items)]),
+            (LeaseLock, "_renew", lambda _: None),
+            (PodStreams, "output", lambda _, pod, command, timeout: kubernetes.output(pod, command)),
+            (PodStreams, "script", lambda _, pod, text, *limits, **options: kubernetes.script(pod, text)),
+            (Api, "watch", lambda *_: (event for event in ())),
+            (socket.socket, "connect", None),
+            (Session, "open_transport", open_transport),
+        )
+        with ExitStack() as patches:
+            for owner, name, replacement in replacements:
+                patches.enter_context(patch.object(owner, name, replacement))
+            patches.enter_context(patch("time.time", lambda: EPOCH + clock.now()))
+            patches.enter_context(patch("shardwright.app.kubernetes.site.login", lambda *_: _LOGIN))
+            yield
+
+
+def deployed(mode: str, edit: Mapping | None = None) -> Deployment:
+    """A copy of a proved deployment with `KEYS`. Its lists of requests are empty."""
+    return pickle.loads(_deployed(mode, json.dumps(edit)))
+
+
+@cache
+def _deployed(mode: str, edit: str) -> bytes:
+    deployment = Deployment(mode, json.loads(edit))
+    report = deployment.deploy().report
+    assert report.healthy, report.findings
+    deployment.write_keys()
+    deployment.api.writes.clear()
+    deployment.api.reads.clear()
+    return pickle.dumps(deployment)
