@@ -24,8 +24,8 @@ from shardwright.platforms.hosts.state.host_questions import look_script
 from shardwright.platforms.hosts.state.parse import parse
 from shardwright.platforms.kubernetes.control.failures.down_pods import pods_behind, unfinished_restarts
 from shardwright.platforms.kubernetes.control.pods.stale_containers import data_written
-from shardwright.platforms.kubernetes.control.storage.eviction_note import file_before_removal
 from shardwright.platforms.kubernetes.control.storage.volumes import read_claims
+from shardwright.platforms.kubernetes.volumes import file_before_removal
 
 
 @pytest.fixture(params=since("0.6.0"))

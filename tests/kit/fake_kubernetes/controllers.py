@@ -20,6 +20,7 @@ CONFIG, SECRET = "/etc/shardwright", "/etc/shardwright-secret"
 ENGINES = {
     "valkey/valkey:8.1": ("valkey", "8.1.4"),
     "valkey/valkey:9.1": ("valkey", "9.1.2"),
+    "valkey/valkey:latest": ("valkey", "9.1.2"),
     "redis:7.2": ("redis", "7.2.7"),
 }
 """The images that the nodes can pull, with product and version."""
@@ -136,6 +137,12 @@ class FakeKubernetes:
         """The lines that a script prints in a pod."""
         if text.endswith("--version"):
             return [_version_line(server_of(self.api.objects["Pod"][pod])["image"])]
+        if directory := re.match(r"cd (\S+) && for f in", text):
+            lines = []
+            for path, content in self.mount(pod).items():
+                if path.rpartition("/")[0] == directory[1]:
+                    lines += [path.rpartition("/")[2], *(f" {line}" for line in content.splitlines())]
+            return [*lines, "."]
         if owner := re.search(rf" {NAMESPACE}/(cache-\S+)", text):
             return [*self._survey(self.server(owner[1])), "marked", "done"]
         return []

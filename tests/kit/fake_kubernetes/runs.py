@@ -121,7 +121,9 @@ class Deployment:
         def exchange(api: Api, _login: Login, method: str, target: str, body: bytes, content_type: str) -> Reply:
             require_life()
             if self.fault and (code := self.fault(method, target)):
-                return Reply(code, b'{"kind": "Status", "message": "a fault"}', "application/json")
+                return Reply(
+                    code, b'{"kind": "Status", "message": "it is forbidden: User, or a fault"}', "application/json"
+                )
             writes = len(self.api.writes)
             code, answer = self.api.answer(method, target, body.decode(), content_type)
             if len(self.api.writes) > writes:

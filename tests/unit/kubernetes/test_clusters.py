@@ -5,17 +5,18 @@ from __future__ import annotations
 import subprocess
 from base64 import b64encode
 from contextlib import nullcontext
-from copy import deepcopy
 from dataclasses import replace
 from pathlib import Path
 
 import pytest
 from click.testing import CliRunner
 from tests.kit.fake_cluster.clock import VirtualClock
+from tests.kit.fake_kubernetes.controllers import ENGINES
+from tests.kit.fake_kubernetes.runs import Deployment, deployed
 from tests.kit.kubernetes.api_server import api_server
 from tests.kit.pods.pod_specs import SPEC
 from tests.kit.projects.environments import CANARY
-from tests.unit.kubernetes.deployments import POD, environment, writes
+from tests.unit.kubernetes.deployments import POD, environment, platform_of, refusals_of, writes
 
 from shardwright.app.front_end import FrontEnd
 from shardwright.app.request import Request
@@ -27,13 +28,8 @@ from shardwright.model.progress import no_progress
 from shardwright.model.report import Finding, Report, Severity
 from shardwright.model.run import Command
 from shardwright.platforms.kubernetes.control.client.api import Api
-from shardwright.platforms.kubernetes.control.client.port_forward import PodStreams
 from shardwright.platforms.kubernetes.control.nodes.label_nodes import label_nodes, node_labels
-from shardwright.platforms.kubernetes.control.platform import KubernetesPlatform
 from shardwright.platforms.kubernetes.control.pods.watch_pods import PodWait
-from shardwright.platforms.kubernetes.control.rollout.image_settings import rejected_by_image
-from shardwright.platforms.kubernetes.control.rollout.refused_changes import refuse_other_ca
-from shardwright.platforms.kubernetes.control.storage.volumes import check_class, refuse_second_cluster
 from shardwright.platforms.kubernetes.image_change import refuse_image_change
 from shardwright.platforms.kubernetes.nodes import NodeImage, look
 from shardwright.platforms.kubernetes.pods import PodState
@@ -46,6 +42,11 @@ clusters: [{name: c, cluster: {server: URL}}]
 OURS = {"app.kubernetes.io/managed-by": "shardwright"}
 DEFAULT = {"annotations": {"storageclass.kubernetes.io/is-default-class": "true"}}
 PODS, SETS = "/api/v1/namespaces/pods/pods", "/apis/apps/v1/namespaces/pods/statefulsets"
+
+
+def stateful_set(shard, template):
+    metadata = {"labels": {"shardwright/shard": shard, **OURS}, "generation": 1}
+    return {"metadata": metadata, "spec": {"replicas": 1, "template": template}}
 
 
 def test_a_cluster_that_serves_is_removed_only_with_consent(tmp_path: Path) -> None:
@@ -95,15 +96,15 @@ def test_a_setting_that_the_image_lacks_is_refused(tmp_path: Path, tag: str, cod
 
 
 @pytest.mark.parametrize(
-    ("deployed", "codes"), [("", ["engine-lacks-setting"]), ("dual-channel-replication-enabled yes", [])]
+    ("line", "codes"), [("", ["engine-lacks-setting"]), ("dual-channel-replication-enabled yes", [])]
 )
-def test_a_pod_tells_the_version_of_its_image_for_a_new_setting(monkeypatch, deployed: str, codes: list[str]) -> None:
-    spec = environment(SINCE_8.replace(":9.1", ":latest")).spec
-    pod = PodState("cache-shard-1-0", "1", "shard-1", "n1", True, False, "", spec.kubernetes.image)
-    monkeypatch.setattr(PodStreams, "script", lambda *_: ["Server v=7.2.7 sha=00000000:0 malloc=libc bits=64"])
-    with api_server() as there:
-        errors = rejected_by_image(Api(there.login, "pods", VirtualClock()), spec, deployed, [pod])
-    assert [error.code for error in errors] == codes
+def test_a_pod_tells_the_version_of_its_image_for_a_new_setting(monkeypatch, line: str, codes: list[str]) -> None:
+    deployment = deployed("standalone", {"kubernetes": {"image": "valkey/valkey:latest"}})
+    files = deployment.api.objects["ConfigMap"]["cache"]["data"]
+    deployment.api.change("ConfigMap", "cache", {"data": {"server.conf": f"{files['server.conf']}{line}\n"}})
+    monkeypatch.setitem(ENGINES, "valkey/valkey:latest", ("valkey", "7.2.7"))
+    error = deployment.deploy({"settings": {"dual-channel-replication-enabled": "yes"}}, dry=True).error
+    assert ([error.code] if error else []) == codes
 
 
 def test_clusters_of_one_name_in_two_namespaces_leave_each_other_their_nodes() -> None:
@@ -137,27 +138,19 @@ def test_a_changed_template_is_waited_for_until_kubernetes_has_seen_it() -> None
 @pytest.mark.parametrize(("code", "deleted"), [("spare-in-cluster", False), ("slots-uneven", True)])
 def test_stateful_sets_stay_as_long_as_a_spare_is_in_the_cluster(code: str, deleted: bool) -> None:
     with api_server() as there:
-        clock, known = VirtualClock(), environment()
-        api = Api(there.login, "", clock)
-        platform = KubernetesPlatform(
-            known.spec, api, clock, next(iter(known.mode.processes.values())), creates_pods=True
-        )
-        there.put(f"{SETS}/cache-shard-4", {"spec": {"template": POD}})
+        there.put(f"{SETS}/cache-shard-4", stateful_set("shard-4", POD))
         finding = Finding(code, Severity.WARNING, "cache-shard-4-0", "")
-        platform.delete_emptied_pods(Report("cache", "valkey", (finding,), ()))
+        platform_of(there).plan().finish(Report("cache", "valkey", (finding,), ()))
         assert (f"DELETE {SETS}/cache-shard-4" in there.asked) is deleted
 
 
 @pytest.mark.parametrize(("existing", "directory"), [(None, "/"), ({"workingDir": "/"}, "/"), ({}, None)])
 def test_only_stateful_sets_of_earlier_releases_work_in_the_directory_of_the_image(existing, directory) -> None:
     with api_server() as there:
-        clock, known = VirtualClock(), environment()
-        processes = next(iter(known.mode.processes.values()))
         if existing is not None:
             template = {"spec": {"containers": [{"name": "server", **existing}]}}
-            there.put(f"{SETS}/cache-shard-1", {"spec": {"template": template}})
-        platform = KubernetesPlatform(known.spec, Api(there.login, "", clock), clock, processes)
-        assert platform.pod_template("cache-shard-2")["spec"]["containers"][0].get("workingDir") == directory
+            there.put(f"{SETS}/cache-shard-1", stateful_set("shard-1", template))
+        assert platform_of(there).pod_template("cache-shard-2")["spec"]["containers"][0].get("workingDir") == directory
 
 
 def test_labels_that_a_deploy_relies_on_and_nodes_without_a_namespace_are_refused() -> None:
@@ -187,45 +180,29 @@ def test_the_configuration_keeps_appendonly_until_the_servers_are_switched() -> 
         return [line for line in lines if "appendonly " in line]
 
     with api_server() as there:
-        clock, known, path = VirtualClock(), environment(), "/api/v1/namespaces/pods/configmaps/cache"
+        path = "/api/v1/namespaces/pods/configmaps/cache"
         there.put(path, {"metadata": {"labels": OURS}, "data": {"server.conf": "port 6379\nappendonly no\n"}})
         there.put("/apis/storage.k8s.io/v1/storageclasses/kept", {"metadata": DEFAULT, "reclaimPolicy": "Retain"})
         for shard in (1, 2, 3):
             for pod in (0, 1):
                 there.put(f"{PODS}/cache-shard-{shard}-{pod}", POD)
-        api = Api(there.login, "", clock)
-        platform = KubernetesPlatform(
-            known.spec, api, clock, next(iter(known.mode.processes.values())), creates_pods=True
-        )
-        platform.prepare(platform.inspect(refusals := []), tuple)
-        assert refusals == []
+        deploy = platform_of(there).plan()
+        assert deploy.rollout.refusals == []
+        deploy.start((), tuple, tuple)
         assert said() == ["# appendonly is being switched", "appendonly no"]
-        platform.delete_emptied_pods(Report("cache", "valkey", (), ()))
+        deploy.finish(Report("cache", "valkey", (), ()))
         assert said() == ["appendonly yes"]
 
 
 def test_a_class_that_deletes_data_with_its_claims_needs_consent() -> None:
+    path = "/apis/storage.k8s.io/v1/storageclasses/fast"
     with api_server() as there:
-        api, spec, path = (
-            Api(there.login, "", VirtualClock()),
-            environment().spec,
-            "/apis/storage.k8s.io/v1/storageclasses",
-        )
-        with pytest.raises(ShardwrightError, match="no default StorageClass"):
-            check_class(api, spec, (), {})
-        there.put(f"{path}/fast", {"metadata": DEFAULT, "reclaimPolicy": "Delete"})
-        with pytest.raises(ShardwrightError, match="deletes-volumes: StorageClass fast deletes"):
-            check_class(api, spec, (), {})
-        assert check_class(api, spec, ("deletes-volumes",), {}) == ()
-        there.put(f"{path}/fast", {"metadata": DEFAULT, "reclaimPolicy": "Retain"})
-        assert check_class(api, spec, (), {}) == ()
-
-
-def refusals_of(platform, there):
-    before = deepcopy(there.objects)
-    platform.inspect(refusals := [])
-    assert there.objects == before
-    return refusals
+        assert "no default StorageClass" in refusals_of(there)[0].message
+        there.put(path, {"metadata": DEFAULT, "reclaimPolicy": "Delete"})
+        assert "deletes-volumes: StorageClass fast deletes" in refusals_of(there)[0].message
+        assert refusals_of(there, allowed=("deletes-volumes",)) == []
+        there.put(path, {"metadata": DEFAULT, "reclaimPolicy": "Retain"})
+        assert refusals_of(there) == []
 
 
 @pytest.mark.parametrize(
@@ -236,9 +213,7 @@ def test_one_inspection_finds_independent_refusals_but_not_their_consequences(be
         ours = {"labels": OURS}
         there.put("/api/v1/namespaces/pods/configmaps/cache", {"metadata": ours, "data": {"server.conf": before}})
         there.put("/api/v1/namespaces/pods/services/cache", {"metadata": {}})
-        api, known = Api(there.login, "", VirtualClock()), environment()
-        platform = KubernetesPlatform(known.spec, api, VirtualClock(), next(iter(known.mode.processes.values())))
-        assert [refusal.code for refusal in refusals_of(platform, there)] == [
+        assert [refusal.code for refusal in refusals_of(there)] == [
             "storage-class-missing",
             code,
             "object-of-another",
@@ -249,20 +224,19 @@ def test_a_namespace_is_changed_only_with_consent_because_the_data_stays() -> No
     with api_server() as there:
         claims, path = "/api/v1/persistentvolumeclaims", "/api/v1/namespaces/pods/persistentvolumeclaims"
         there.put(f"{claims}/data-cache-shard-1-0", {"metadata": {"namespace": "old"}})
-        api, known = Api(there.login, "", VirtualClock()), environment()
-        platform = KubernetesPlatform(
-            known.spec, api, VirtualClock(), next(iter(known.mode.processes.values())), creates_pods=True
-        )
-        consent, no_class = refusals_of(platform, there)
+        consent, no_class = refusals_of(there)
         assert "cache has its data in namespace old" in consent.message
         assert "allow=starts-second-cluster" in consent.hint
         assert no_class.code == "storage-class-missing"
-        refuse_second_cluster(api, known.spec, ("starts-second-cluster",))
-        there.starting = 1  # this user may only list claims in one namespace
-        assert [one.code for one in refuse_second_cluster(api, known.spec, ())] == ["namespaces-unknown"]
-        assert there.asked[-1] == f"GET {claims}"
+        assert refusals_of(there, allowed=("starts-second-cluster",))[0].code == "storage-class-missing"
         there.put(f"{path}/data-cache-shard-1-0", {"spec": {"resources": {"requests": {"storage": "1Gi"}}}})
-        assert [refusal.code for refusal in refusals_of(platform, there)] == ["storage-class-missing"]
+        assert [refusal.code for refusal in refusals_of(there)] == ["storage-class-missing"]
+
+
+def test_a_user_who_may_not_see_other_namespaces_is_warned():
+    deployment = Deployment("standalone")
+    deployment.fault = lambda _, target: 403 if target.startswith("/api/v1/persistentvolumeclaims") else None
+    assert "namespaces-unknown" in [finding.code for finding in deployment.deploy().report.findings]
 
 
 def test_a_release_needs_no_consent_beside_one_in_another_namespace() -> None:
@@ -271,9 +245,7 @@ def test_a_release_needs_no_consent_beside_one_in_another_namespace() -> None:
         there.put(
             "/api/v1/namespaces/pods/configmaps/cache-spec", {"metadata": {"labels": {"shardwright/manages": "cache"}}}
         )
-        api, known = Api(there.login, "", VirtualClock()), environment()
-        platform = KubernetesPlatform(known.spec, api, VirtualClock(), next(iter(known.mode.processes.values())))
-        assert [refusal.code for refusal in refusals_of(platform, there)] == ["storage-class-missing"]
+        assert [refusal.code for refusal in refusals_of(there)] == ["storage-class-missing"]
 
 
 def test_two_clusters_of_one_name_never_share_the_directories_of_an_export() -> None:
@@ -282,12 +254,12 @@ def test_two_clusters_of_one_name_never_share_the_directories_of_an_export() -> 
     with api_server() as there:
         there.put("/api/v1/persistentvolumeclaims/data-cache-shard-1-0", {"metadata": {"namespace": "old"}})
         there.put("/api/v1/persistentvolumes/old-cache-shard-1-0", volume)
-        api, allowed = Api(there.login, "", VirtualClock()), ("starts-second-cluster",)
-        with pytest.raises(ShardwrightError, match="namespace old has its data in nas:/export"):
-            refuse_second_cluster(api, environment(text).spec, allowed)
-        with pytest.raises(ShardwrightError, match="namespace old has its data in nas:/export"):
-            refuse_second_cluster(api, environment(text).spec, (), of_chart=True)
-        refuse_second_cluster(api, environment(text.replace("/export", "/other")).spec, allowed)
+        allowed = ("starts-second-cluster",)
+        assert refusals_of(there, text.replace("/export", "/other"), allowed) == []
+        assert "namespace old has its data in nas:/export" in refusals_of(there, text, allowed)[0].message
+        release = {"metadata": {"labels": {"shardwright/manages": "cache"}}}
+        there.put("/api/v1/namespaces/pods/configmaps/cache-spec", release)
+        assert "namespace old has its data in nas:/export" in refusals_of(there, text)[0].message
 
 
 @pytest.mark.parametrize(
@@ -314,10 +286,16 @@ def test_an_image_that_could_not_read_the_data_is_refused(running: str, wanted: 
 
 def test_running_pods_keep_their_ca_also_if_cluster_yml_names_another_secret() -> None:
     volume = {"name": "tls", "secret": {"secretName": "cache-tls"}}
+    template = {"metadata": {}, "spec": {"containers": [{"name": "server"}], "volumes": [volume]}}
     with api_server() as there:
-        api = Api(there.login, "", VirtualClock())
-        there.put(f"{SETS}/cache-shard-1", {"spec": {"template": {"spec": {"volumes": [volume]}}}})
+        there.put(f"{SETS}/cache-shard-1", stateful_set("shard-1", template))
         there.put("/api/v1/namespaces/pods/secrets/cache-tls", {"data": {"ca.crt": b64encode(b"ours").decode()}})
-        refuse_other_ca(api, "cache", Certificates("ours", "", {}, ("", "")))
-        with pytest.raises(ShardwrightError, match="trust a CA other than mine"):
-            refuse_other_ca(api, "cache", Certificates("of mine", "mine", {}, ("", "")))
+        messages = {}
+        for ca in ("ours", "of mine"):
+            platform = platform_of(
+                there, SPEC.replace("resources:", "namespace: pods\n  resources:") + "tls: {secret: mine}\n"
+            )
+            platform.certificates = Certificates(ca, "mine", {}, ("", ""))
+            messages[ca] = " ".join(refusal.message for refusal in platform.plan().rollout.refusals)
+        assert "trust a CA" not in messages["ours"]
+        assert "trust a CA other than mine" in messages["of mine"]

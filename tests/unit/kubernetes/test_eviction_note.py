@@ -3,8 +3,8 @@
 import pytest
 from tests.unit.kubernetes.deployments import environment
 
-from shardwright.platforms.kubernetes.control.storage.eviction_note import file_before_removal
 from shardwright.platforms.kubernetes.pending_files import PendingFiles
+from shardwright.platforms.kubernetes.volumes import file_before_removal
 
 WANTED = "appendonly yes\nmaxmemory 64mb\nmaxmemory-policy allkeys-lru\n"
 CLAIMS = {

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 from collections.abc import Iterator
+from dataclasses import replace
 from pathlib import Path
 
 import pytest
@@ -17,13 +18,15 @@ from shardwright.app import run_record
 from shardwright.app.backup.known_places import known_places, note_place
 from shardwright.app.data_safety.missing_keys import with_missing_keys
 from shardwright.app.data_safety.restore_hints import hints_of
+from shardwright.app.kubernetes.removal import PodRemoval
 from shardwright.app.request import Request
 from shardwright.app.session import Session
 from shardwright.model.backup_owner import Owner
 from shardwright.model.backup_place import Remote
 from shardwright.model.consent import missing_consent
 from shardwright.model.option_words import for_reconciler
-from shardwright.model.plan import Hazard
+from shardwright.model.plan import Hazard, Phase
+from shardwright.model.progress import PhaseProgress, no_progress
 from shardwright.model.report import Finding, MemberRow, Report, ShardRow
 from shardwright.model.run import Command
 from shardwright.platforms.kubernetes.control.client.api import Api
@@ -103,19 +106,24 @@ def test_the_backup_of_another_namespace_or_kubernetes_is_not_named(there: ApiSe
     assert f"--from {folders[0]} " in finding.hint
 
 
+def remove(there, reports, *, with_data):
+    session = session_of(there, Command.REMOVE, reports)
+    session.request = replace(session.request, confirm_data="cache" if with_data else None)
+    PodRemoval(session, session.platform).carry_out(Phase("delete objects", ()), PhaseProgress(no_progress, "remove"))
+
+
 def test_only_a_removal_with_the_data_deletes_it(there: ApiServer, tmp_path: Path) -> None:
     findings(there, Command.DEPLOY, (1, 2, 3), tmp_path)
-    platform = session_of(there, Command.REMOVE, tmp_path).platform
-    platform.remove(with_data=False)
+    remove(there, tmp_path, with_data=False)
     assert RECORD in there.objects
-    platform.remove(with_data=True)
+    remove(there, tmp_path, with_data=True)
     assert RECORD not in there.objects
 
 
 def test_the_config_map_of_another_is_left_alone(there: ApiServer, tmp_path: Path) -> None:
     theirs = there.put(RECORD, {"data": {"record.json": "theirs"}})
     (finding,) = findings(there, Command.DEPLOY, (1, 2, 3), tmp_path)
-    session_of(there, Command.REMOVE, tmp_path).platform.remove(with_data=True)
+    remove(there, tmp_path, with_data=True)
     assert (finding.code, finding.severity, there.objects[RECORD]) == ("keys-not-recorded", "warning", theirs)
 
 

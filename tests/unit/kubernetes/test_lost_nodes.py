@@ -23,10 +23,12 @@ from shardwright.members.replication.survey import Absence, Member, ShardSurvey
 from shardwright.model.disk import Position, Start
 from shardwright.model.run import Command
 from shardwright.platforms.kubernetes.control.client.api import Api
-from shardwright.platforms.kubernetes.control.failures.lost_nodes import lost_members, missing_fence
+from shardwright.platforms.kubernetes.control.failures.down_pods import Skips
+from shardwright.platforms.kubernetes.control.failures.lost_nodes import lost_members
 from shardwright.platforms.kubernetes.control.platform import KubernetesPlatform
 from shardwright.platforms.kubernetes.control.pods.watch_pods import read_pods
 from shardwright.platforms.kubernetes.control.storage.volumes import read_claims
+from shardwright.platforms.kubernetes.lost_members import missing_fence
 from shardwright.platforms.kubernetes.node_fit import free_nodes
 from shardwright.platforms.kubernetes.pods import remedy
 from shardwright.spec.load import loads
@@ -37,6 +39,7 @@ LOST, KEEPER = "cache-shard-1-0", "cache-shard-1-1"
 HOST, ZONE = "kubernetes.io/hostname", "topology.kubernetes.io/zone"
 FENCE = {"key": "node.kubernetes.io/out-of-service", "effect": "NoExecute"}
 LOCAL, ZONAL, NETWORK = (HOST, "n1"), (ZONE, "z1"), None
+SIZE = {"resources": {"requests": {"storage": "1Gi"}}}
 NOW = datetime(2030, 1, 1, tzinfo=UTC)
 
 
@@ -72,7 +75,7 @@ class World:
             metadata = {"uid": name, "labels": labels, "creationTimestamp": (NOW - timedelta(minutes=1)).isoformat()}
             spec = {"nodeName": on, "containers": [{"image": "i"}]}
             there.put(f"{PODS}/{name}", {"metadata": metadata, "spec": spec, "status": status})
-            there.put(f"{CLAIMS}/data-{name}", {"metadata": metadata, "spec": {"volumeName": f"of-{name}"}})
+            there.put(f"{CLAIMS}/data-{name}", {"metadata": metadata, "spec": {"volumeName": f"of-{name}", **SIZE}})
         rules = [{"key": volume[0], "operator": "In", "values": [volume[1]]}] if volume else []
         affinity = {"required": {"nodeSelectorTerms": [{"matchExpressions": rules}]}} if volume else None
         there.put(f"/api/v1/persistentvolumes/of-{LOST}", {"spec": {"nodeAffinity": affinity}})
@@ -89,9 +92,9 @@ class World:
 
     def heal(self, shard, new_claim_after=1):
         """Returns what was deleted, and the message of the refusal."""
-        new_claim = {"metadata": {"uid": "new"}, "spec": {}}
+        new_claim = {"metadata": {"uid": "new"}, "spec": SIZE}
         self.clock.after(new_claim_after, lambda: self.there.put(f"{CLAIMS}/data-{LOST}", new_claim))
-        rollout = SimpleNamespace(lost=self.lost(), pods=read_pods(self.api, "cache"))
+        rollout = SimpleNamespace(snapshot=SimpleNamespace(lost=self.lost(), pods=read_pods(self.api, "cache")))
         session, refusal = Session(self.environment, self.platform, Request(Command.DEPLOY)), ""
         try:
             healing.PodHealing(session, self.platform, rollout).replace_lost_members([recover(shard)], tuple)
@@ -181,7 +184,7 @@ def test_a_deploy_right_after_a_failover_waits_until_the_old_primary_counts_as_f
 def test_a_skipped_member_is_still_replaced_and_in_doubt_keeps_its_volume(there, monkeypatch, first, link_age, deleted):
     monkeypatch.setattr(healing, "link_age", lambda *_: link_age)
     world = World(there, first)
-    world.platform.skipped = lambda: {LOST}
+    world.platform.skips = Skips(lambda: {LOST})
     assert world.heal(shard()) == (deleted, "")
 
 
@@ -189,7 +192,7 @@ def test_a_skipped_member_is_still_replaced_and_in_doubt_keeps_its_volume(there,
 def test_to_skip_a_member_is_no_fence(there, monkeypatch, first, volume):
     monkeypatch.setattr(healing, "link_age", lambda *_: 100)
     world = World(there, first, volume)
-    world.platform.skipped = lambda: {LOST}
+    world.platform.skips = Skips(lambda: {LOST})
     deleted, refusal = world.heal(shard())
     assert deleted == []
     assert refusal == ""
@@ -218,8 +221,10 @@ def test_it_promises_no_healing_that_will_not_come(there, fields):
 
 def test_no_surplus_pod_is_deleted_while_a_member_is_skipped(there):
     world = World(there, SILENT)
-    world.platform.skipped = lambda: {LOST}
-    world.platform.delete_emptied_pods(SimpleNamespace(findings=()))
+    world.platform.skips = Skips(lambda: {LOST})
+    deploy = world.platform.plan()
+    there.asked.clear()
+    deploy.finish(SimpleNamespace(findings=()))
     assert [asked for asked in there.asked if not asked.startswith("GET")] == []
 
 
@@ -353,7 +358,7 @@ def test_a_new_member_that_is_evicted_before_it_has_joined_is_retired(there, mon
     monkeypatch.setattr(healing, "link_age", lambda *_: link_age)
     world = World(there, CORDONED, place="", retire_after=30)
     there.put(f"/api/v1/persistentvolumes/pvc-{LOST}", there.objects[f"/api/v1/persistentvolumes/of-{LOST}"])
-    there.objects[f"{CLAIMS}/data-{LOST}"]["spec"] = {"volumeName": f"pvc-{LOST}", **source}
+    there.objects[f"{CLAIMS}/data-{LOST}"]["spec"] = {"volumeName": f"pvc-{LOST}", **SIZE, **source}
     assert world.heal(shard(absence=None, replicated=9)) == (deleted, "")
 
 

@@ -14,8 +14,9 @@ from tests.kit.projects.environments import CANARY, NEXT
 from shardwright.app.backup.schedule import cron_job_files
 from shardwright.app.environment import Environment
 from shardwright.platforms.kubernetes.control.client.api import Api
-from shardwright.platforms.kubernetes.control.network.network_policies import read_policies
+from shardwright.platforms.kubernetes.control.rollout.take_snapshot import read_policies
 from shardwright.platforms.kubernetes.manifests import manifests, wanted_members
+from shardwright.platforms.kubernetes.namespace_policies import fitted_policies
 from shardwright.spec.load import loads
 
 EXPORTER = "exporter: {image: 'exporter:1'}\nusers: {metrics: {role: exporter, password: {env: OLD_PASSWORD}}}\n"
@@ -61,7 +62,7 @@ class Namespace:
             api = Api(there.login, "redis", VirtualClock())
             for policy in existing:
                 there.put(api.path("NetworkPolicy", policy["metadata"]["name"]), policy)
-            found = read_policies(api, known.spec)
+            found = fitted_policies(known.spec, read_policies(api))
         made = manifests(found.spec, next(iter(known.mode.processes.values())), wanted_members(known.spec))
         self.written = policies_in(made)
         kept = [one for one in existing if one["metadata"]["name"] not in found.surplus]

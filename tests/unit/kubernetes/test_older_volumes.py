@@ -23,6 +23,7 @@ from shardwright.model.progress import no_progress
 from shardwright.model.seat import Seat
 from shardwright.model.wire import Silence
 from shardwright.platforms.kubernetes.control.client.api import Api
+from shardwright.platforms.kubernetes.control.failures.down_pods import Skips
 from shardwright.platforms.survey_script import DiskVerb
 
 SPACE = "/api/v1/namespaces/pods"
@@ -58,7 +59,8 @@ class Shard:
             clock=clock,
             spec=deployment.spec,
             locks=True,
-            write_templates=lambda: None,
+            deploy=None,
+            skips=Skips(),
             note_change=lambda _text: None,
             allowed=(),
         )

@@ -10,15 +10,13 @@ from click.testing import CliRunner
 from tests.kit.fake_cluster.clock import VirtualClock
 from tests.kit.kubernetes.api_server import api_server
 from tests.kit.pods.pod_specs import SPEC, pods
-from tests.kit.projects.environments import CANARY
+from tests.unit.kubernetes.deployments import refusals_of
 
 from shardwright.errors import ShardwrightError
 from shardwright.frontends.cli import main
 from shardwright.platforms.kubernetes.control.client.api import Api, Status
 from shardwright.platforms.kubernetes.control.rollout.apply_manifests import compare
-from shardwright.platforms.kubernetes.control.storage.volumes import check_class
 from shardwright.platforms.kubernetes.ownership import owner
-from shardwright.spec.load import loads
 
 CLASSES = "/apis/storage.k8s.io/v1/storageclasses"
 CLAIMS = [f"data-cache-shard-{shard}-{member}" for shard in (1, 2, 3) for member in (0, 1)]
@@ -75,12 +73,11 @@ def storage_class(policy, created="2026-01-01T00:00:00Z", annotation="storagecla
 
 def asks(there, claims) -> str:
     """The class for which a deploy asks for the consent; empty if it does not ask."""
-    spec = loads(SPEC, env={"SHARDWRIGHT_PASSWORD": CANARY})[0]
-    try:
-        check_class(Api(there.login, "", VirtualClock()), spec, (), claims)
-    except ShardwrightError as error:
-        return error.message.partition("deletes-volumes: StorageClass ")[2].split()[0]
-    return ""
+    for name, claim in claims.items():
+        spec = {"resources": {"requests": {"storage": "1Gi"}}, **claim["spec"]}
+        there.put(f"/api/v1/namespaces/pods/persistentvolumeclaims/{name}", claim | {"spec": spec})
+    messages = " ".join(refusal.message for refusal in refusals_of(there))
+    return messages.partition("deletes-volumes: StorageClass ")[2].partition(" ")[0]
 
 
 def test_of_several_default_classes_the_newest_is_judged():

@@ -7,10 +7,10 @@ from tests.unit.kubernetes.deployments import POD, environment
 
 from shardwright.model.progress import no_progress
 from shardwright.platforms.kubernetes.control.client.api import Api
-from shardwright.platforms.kubernetes.control.rollout.apply_manifests import ObjectChange
 from shardwright.platforms.kubernetes.control.rollout.reserved_nodes import NodeReservations
 from shardwright.platforms.kubernetes.differences import FieldChange
 from shardwright.platforms.kubernetes.manifests import manifests, wanted_members
+from shardwright.platforms.kubernetes.object_changes import ObjectChange
 
 NAMESPACE, SETS = "/api/v1/namespaces/pods", "/apis/apps/v1/namespaces/pods/statefulsets"
 NEW, KEPT = "cache-shard-1-0", "cache-shard-1-1"

@@ -45,7 +45,10 @@ class World:
             )
             marks = {"shardwright/displaced-from": "n3"} if member in displaced else {}
             metadata = {"labels": {"shardwright/cluster": "cache"}, "annotations": marks}
-            claim = {"metadata": metadata, "spec": {"volumeName": member}}
+            claim = {
+                "metadata": metadata,
+                "spec": {"volumeName": member, "resources": {"requests": {"storage": "1Gi"}}},
+            }
             there.put(f"{SPACE}/persistentvolumeclaims/data-cache-shard-{member}", claim)
         there.put(
             RECORD, {"metadata": {"labels": {"shardwright/key-counts-of": "cache"}, "annotations": {SPREAD: recorded}}}

@@ -7,13 +7,13 @@ import pytest
 from tests.unit.kubernetes.deployments import POD, environment
 
 from shardwright.platforms.kubernetes.control.rollout.reserved_nodes import repelled_pods
-from shardwright.platforms.kubernetes.control.storage.volumes import changed_claims, larger_claims
 from shardwright.platforms.kubernetes.disk_pod import disk_set
 from shardwright.platforms.kubernetes.manifests import manifests, wanted_members
 from shardwright.platforms.kubernetes.ownership import MARK
 from shardwright.platforms.kubernetes.pods import pod_state
 from shardwright.platforms.kubernetes.pruning import missing_protection
 from shardwright.platforms.kubernetes.terminating_claims import replacement_hazards
+from shardwright.platforms.kubernetes.volumes import changed_claims, larger_claims
 from shardwright.rendering import render
 from shardwright.spec.text.yaml_lines import read_yaml
 

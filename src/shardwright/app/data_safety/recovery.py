@@ -217,9 +217,9 @@ def _no_disks(_stopped: Collection[Seat]) -> Mapping[Seat, Disk]:
 
 def _plan_after(session: Session, obstacle: ShardwrightError) -> tuple[RecoveryPlan, ShardwrightError]:
     """The plan after an obstacle, and its refusal as an error."""
-    if not _may_leave_shard_down(session, obstacle):
-        return RecoveryPlan(), obstacle
     try:
+        if not _may_leave_shard_down(session, obstacle):
+            return RecoveryPlan(), obstacle
         plan = _look_and_plan(session, obstacle)
     except ShardwrightError:  # the obstacle says more
         return RecoveryPlan(), obstacle

@@ -102,7 +102,7 @@ class Deploy:
         saved_plan: the reviewed plan that the run carries out.
         rewritten: the running servers, if any gets a new configuration.
         losing_modules: those of them whose append-only files need a module that they lose.
-        files_refused: whether they can't take that configuration, whatever their restarts need.
+        files_refused: whether they can't take that configuration, whatever their restarts need; None until they are asked.
         only_servers: whether a preview has found that somebody else runs the servers.
     """
 
@@ -110,7 +110,7 @@ class Deploy:
     saved_plan: SavedPlan | None = None
     rewritten: Sequence[Seat] = ()
     losing_modules: Sequence[Seat] = ()
-    files_refused: bool = False
+    files_refused: bool | None = None
     only_servers: bool = False
 
     def run(self) -> None:

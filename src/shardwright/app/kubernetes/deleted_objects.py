@@ -2,11 +2,8 @@
 
 from __future__ import annotations
 
-import json
-from collections.abc import Collection, Sequence
+from collections.abc import Callable, Collection
 from contextlib import closing
-from dataclasses import replace
-from typing import Any
 
 from shardwright.app.kubernetes.skipped_pods import TIMEOUT
 from shardwright.app.session import Session
@@ -14,12 +11,11 @@ from shardwright.members.replication.silence_remedies import unreached
 from shardwright.model.frozen import frozen
 from shardwright.model.seat import Seat
 from shardwright.model.wire import Silence
-from shardwright.platforms.kubernetes.control.platform import KubernetesPlatform, Rollout
-from shardwright.platforms.kubernetes.control.rollout.apply_manifests import ObjectChange
-from shardwright.platforms.kubernetes.control.rollout.outdated_pods import read_templates
-from shardwright.platforms.kubernetes.manifests import Manifest
-from shardwright.platforms.kubernetes.pod_names import set_name
-from shardwright.spec.text.yaml_lines import read_yaml
+from shardwright.platforms.kubernetes.control.platform import KubernetesPlatform
+from shardwright.platforms.kubernetes.control.pods.mounted_files import mounted_files
+from shardwright.platforms.kubernetes.object_changes import ObjectChange
+from shardwright.platforms.kubernetes.plan import Rollout
+from shardwright.platforms.kubernetes.repairs import missing_objects, with_files
 from shardwright.waiting import Wait
 
 ROUTE_LIMIT = 60.0
@@ -37,7 +33,7 @@ class DeletedObjects:
     def restore_addresses(self) -> bool:
         """See `Healing.restore_addresses`."""
         platform, changes = self.platform, self.rollout.changes
-        running = {name for name, pod in self.rollout.pods.items() if pod.answers} - {*platform.skipped()}
+        running = {name for name, pod in self.rollout.snapshot.pods.items() if pod.answers} - {*platform.skips.names()}
         services = {
             one.manifest.name: one
             for one in changes
@@ -45,7 +41,7 @@ class DeletedObjects:
         }
         if not services or all(one.manifest.kind != "StatefulSet" for one in changes):
             return False
-        platform.apply([*services.values()])
+        platform.writer.apply([*services.values()])
         self.session.find_servers()
         seats = [seat for seat in platform.running() if seat.name in services]
         for _ in Wait(platform.clock, ROUTE_LIMIT, pause=0.5):
@@ -58,29 +54,28 @@ class DeletedObjects:
             answers = transport.ask(dict.fromkeys(seats, (("PING",),)), timeout=TIMEOUT)
         return not unreached([answer for answer in answers.values() if isinstance(answer, Silence)])
 
-    def find(self) -> list[Manifest]:
-        """Those that can be created now."""
-        missing = self.rollout.missing_objects(self.session.site.new_processes())
+    def restore(self, *, with_sets: bool, before_new_secret: Callable[[], object] | None) -> None:
+        """Create the objects of the rollout's repairs that are still missing. The others stay as they are.
+
+        Args:
+            with_sets: whether servers may start.
+            before_new_secret: makes the servers accept the passwords of `cluster.yml`. None if the files of
+                `cluster.yml` must not be written, even if no pod can tell the old ones.
+        """
+        api, snapshot, repairs = self.platform.api, self.rollout.snapshot, self.rollout.repairs
         # The ConfigMap and the certificate need the outer addresses, which the next deploy finds.
-        if any(one.exposes for one in missing):
-            return [one for one in missing if not one.configures_servers]
-        return missing
-
-    def create(self, objects: Sequence[Manifest]) -> None:
-        """Create these objects. Pods that have outlived their StatefulSet keep their template."""
-        manifests = [self._with_old_template(one) if one.kind == "StatefulSet" else one for one in objects]
-        # An outer Service must not be open before its NetworkPolicy is there.
-        manifests.sort(key=lambda one: one.kind != "NetworkPolicy")
-        self.platform.apply([ObjectChange(one) for one in manifests])
-
-    def _with_old_template(self, manifest: Manifest) -> Manifest:
-        cluster = self.platform.spec.name
-        templates = read_templates(self.platform.api, cluster)
-        pods = [pod for pod in self.rollout.pods.values() if set_name(cluster, pod.shard) == manifest.name]
-        # In an unfinished upgrade, the newest pod may have data that the older image can't read.
-        newest = max((pod for pod in pods if pod.answers), key=lambda pod: pod.created, default=None)
-        if newest is None or newest.revision not in templates:
-            return manifest
-        stateful_set: Any = read_yaml(manifest.text, spec=False).data
-        stateful_set["spec"]["template"] = {part: templates[newest.revision][part] for part in ("metadata", "spec")}
-        return replace(manifest, text=json.dumps(stateful_set))
+        lacks_addresses = any(one.exposes for one in missing_objects(self.rollout.blueprint, snapshot))
+        manifests = []
+        for manifest in repairs.objects:
+            if (manifest.kind == "StatefulSet" and not with_sets) or api.get(manifest.kind, manifest.name) is not None:
+                continue
+            directory = repairs.directories.get(str(manifest))
+            if directory and (files := mounted_files(api, snapshot.pods.values(), directory)):
+                manifests.append(with_files(manifest, files))
+            elif not manifest.configures_servers:
+                manifests.append(manifest)
+            elif before_new_secret is not None and not lacks_addresses:
+                if str(manifest) == f"Secret {manifest.cluster}":  # a pod that restarts will have only the new password
+                    before_new_secret()
+                manifests.append(manifest)
+        self.platform.writer.apply([ObjectChange(manifest) for manifest in manifests])

@@ -11,7 +11,7 @@ import time
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from contextlib import contextmanager, suppress
 from dataclasses import dataclass, field, replace
-from typing import Any
+from functools import cache
 
 from shardwright.app.kubernetes.power import await_end
 from shardwright.app.session import Session
@@ -29,12 +29,13 @@ from shardwright.platforms.kubernetes.control.nodes.label_nodes import node_labe
 from shardwright.platforms.kubernetes.control.platform import KubernetesPlatform
 from shardwright.platforms.kubernetes.control.pods.watch_pods import read_pods
 from shardwright.platforms.kubernetes.control.storage.disk_pods import DiskPods, end_disk_pods
-from shardwright.platforms.kubernetes.control.storage.unreached_data import pods_with_data, silent_pods
+from shardwright.platforms.kubernetes.control.storage.unreached_data import silent_pods
 from shardwright.platforms.kubernetes.control.storage.volumes import read_claims
 from shardwright.platforms.kubernetes.disk_pod import MarkVerb, data_directory, volume_script
 from shardwright.platforms.kubernetes.manifests import pods_of
 from shardwright.platforms.kubernetes.pod_names import set_of
 from shardwright.platforms.kubernetes.pods import PodState
+from shardwright.platforms.kubernetes.volumes import pods_with_data
 from shardwright.platforms.survey_script import CHECK_SECONDS, DiskVerb
 from shardwright.server.disk_facts import parse_disk
 from shardwright.server.replies import printable
@@ -53,33 +54,37 @@ PHASE = "read the volumes"
 
 @dataclass
 class Volumes:
-    """The volumes of the servers, for one look or one change.
+    """The volumes of the servers, during one run.
 
-    `missed` are the servers whose volumes this run has needed, and could not read. `changing` are the StatefulSets that
-    it changes. `skipped` are the pods that it goes on without.
+    Attributes:
+        platform: the pods.
+        session: the run.
+        has_data: whether each volume had data files at the last look, as far as that is known.
+        missed: the servers whose volumes this run has needed, and could not read.
     """
 
     platform: KubernetesPlatform
     session: Session
-    _pods: Mapping[str, PodState] = field(default_factory=dict)
-    _templates: dict[str, Mapping[str, Any]] = field(default_factory=dict)
+    has_data: dict[str, bool] = field(default_factory=dict)
     missed: set[str] = field(default_factory=set)
-    changing: Collection[str] = ()
-    skipped: Collection[str] = ()
+    _pods: Mapping[str, PodState] = field(default_factory=dict)
 
     def read(self, stopped: Collection[Seat]) -> dict[Seat, Disk]:
         """See `Site.disks`."""
         servers = self.session.environment.servers
         seats = [seat for seat in (*servers.nodes, *servers.spares) if not seat.redirects]
+        self.has_data.clear()
         try:
             disks = self._read([seat.name for seat in seats], {seat.name for seat in stopped})
         except ShardwrightError as error:
             return dict.fromkeys(seats, Disk(unknown=error.message))
+        self.has_data |= {name: disk.position is not None for name, disk in disks.items() if not disk.unknown}
         return {seat: disks[seat.name] for seat in seats}
 
     def set_aside(self, names: Collection[str], *, with_identity: bool = False) -> None:
         """See `Site.set_aside`. Kubernetes starts a server again unless its StatefulSet is stopped."""
         self.session.require_lock()
+        self.has_data |= dict.fromkeys(names, False)
         if self._has_no_claims:  # the files end with the pods
             self._await_end(self._delete_pods(names))
             return
@@ -165,7 +170,9 @@ class Volumes:
                 return []
         served = {set_of(name) for name, pod in self._pods.items() if pod.ready and not pod.leaving}
         # The old template may be the very reason why no pod starts.
-        return [name for name in names if set_of(name) not in {*served, *self.changing} and name not in self.missed]
+        changes = self.platform.deploy.rollout.changes if self.platform.deploy is not None else ()
+        changing = [one.manifest.name for one in changes if one.manifest.kind == "StatefulSet" and one.fields]
+        return [name for name in names if set_of(name) not in {*served, *changing} and name not in self.missed]
 
     def _await_deleted(self, names: Collection[str]) -> None:
         """Let those of these pods end that are being deleted. Until then, their servers hand over and save."""
@@ -186,13 +193,13 @@ class Volumes:
         platform = self.platform
         claims = read_claims(platform.api, platform.spec)
         members = lost_members(platform.api, platform.spec, self._pods, claims, platform.allowed)
-        lost = {member.name: member for member in members}
+        lost, skipped = {member.name: member for member in members}, platform.skips.names()
         for name in names:
             if (member := lost.get(name)) is not None:
                 yield name, Disk(unknown=f"its node {member.node.name} {member.node.state}", fenced=member.fenced)
             elif not self._has_no_claims and not claims.get(f"data-{name}", {}).get("spec", {}).get("volumeName"):
                 yield name, self._without_volume(name, names, claims)
-            elif name in self.skipped and not (name in self._pods and self._pods[name].reason == "CrashLoopBackOff"):
+            elif name in skipped and not (name in self._pods and self._pods[name].reason == "CrashLoopBackOff"):
                 # A look would cost each run a time-out. Only the files of a server that crashes may need a repair.
                 yield name, Disk(unknown="its pod is down")
 
@@ -243,8 +250,15 @@ class Volumes:
     def _mounted(self, names: Collection[str], *, only_reads: bool = False) -> Iterator[DiskPods]:
         platform = self.platform
         needed = self._worth_waiting(names) if only_reads else names
+        template = cache(platform.pod_template)
         mounts = DiskPods(
-            platform.api, platform.clock, platform.spec, self._template, needed, only_reads, self.session.progress
+            platform.api,
+            platform.clock,
+            platform.spec,
+            lambda pod: template(set_of(pod)),
+            needed,
+            only_reads,
+            self.session.progress,
         )
         try:
             mounts.mount({name: self._pods[name].node if name in self._pods else "" for name in names})
@@ -253,16 +267,11 @@ class Volumes:
             with suppress(ShardwrightError):  # the next run deletes them
                 mounts.end()
 
-    def _template(self, pod: str) -> Mapping[str, Any]:
-        name = set_of(pod)
-        if name not in self._templates:
-            self._templates[name] = self.platform.pod_template(name)
-        return self._templates[name]
-
     def _delete_pods(self, names: Collection[str], **options: int) -> set[str]:
         """Delete the pods with these names. Returns their IDs. For `options`, see `Api.delete`."""
         self.session.require_lock()
-        self.platform.write_templates()
+        if self.platform.deploy is not None:
+            self.platform.deploy.write_templates()
         api = self.platform.api
         pods = [pod for name, pod in read_pods(api, self.platform.spec.name).items() if name in names]
         api.run_parallel(lambda pod: api.delete("Pod", pod.name, pod.uid, **options), pods)

@@ -27,16 +27,18 @@ from shardwright.model.hazard_kind import HazardKind
 from shardwright.model.placement import PlaceForecast
 from shardwright.model.plan import Hazard, Phase, Plan
 from shardwright.model.progress import PhaseProgress
-from shardwright.platforms.kubernetes.control.client.api import Object
 from shardwright.platforms.kubernetes.control.failures.displaced import mark_displaced
-from shardwright.platforms.kubernetes.control.failures.lost_nodes import LostMember, fence, missing_fence, release_text
+from shardwright.platforms.kubernetes.control.failures.lost_nodes import fence
 from shardwright.platforms.kubernetes.control.nodes.label_nodes import read_nodes
-from shardwright.platforms.kubernetes.control.platform import KubernetesPlatform, Rollout
+from shardwright.platforms.kubernetes.control.platform import KubernetesPlatform
 from shardwright.platforms.kubernetes.control.pods.link_note import link_age
 from shardwright.platforms.kubernetes.control.pods.watch_pods import read_pods
 from shardwright.platforms.kubernetes.control.storage.give_up_volume import gets_new_volume, give_up_volume
+from shardwright.platforms.kubernetes.lost_members import LostMember, missing_fence, release_text
 from shardwright.platforms.kubernetes.manifests import pods_of
 from shardwright.platforms.kubernetes.node_fit import free_nodes
+from shardwright.platforms.kubernetes.plan import Rollout
+from shardwright.platforms.kubernetes.pods import Object
 from shardwright.waiting import Wait
 
 NOTICE_LIMIT = 40.0
@@ -78,7 +80,7 @@ class PodHealing:
     @property
     def has_lost_members(self) -> bool:
         """See `Healing.has_lost_members`."""
-        return bool(self.rollout.lost)
+        return bool(self.rollout.snapshot.lost)
 
     def forecast(self, recoveries: Sequence[Recovery]) -> PlaceForecast:
         """See `Healing.forecast`."""
@@ -128,7 +130,7 @@ class PodHealing:
     def _not_yet_failed(self, recoveries: Sequence[Recovery]) -> str:
         """A member that is to lose its volume, and that the servers still count as running; empty if there is none."""
         absences = {name: absence for one in recoveries for name, absence in one.shard.absences.items()}
-        for member in self.rollout.lost:
+        for member in self.rollout.snapshot.lost:
             is_judged = member.may_run or (member.fenced and member.stranded)
             if is_judged and member.name in absences and not absences[member.name].failed:
                 return member.name
@@ -192,11 +194,11 @@ class Replacement(Job[HealingStep]):
     def _for_fenced(self) -> list[HealingStep]:
         steps: list[HealingStep] = []
         doubts = []
-        for member in (member for member in self.rollout.lost if member.fenced):
+        for member in (member for member in self.rollout.snapshot.lost if member.fenced):
             verdict = self._judge(member) if member.stranded else Verdict()
             if verdict.doubt and HazardKind.DISCARDS_WRITES not in self.platform.allowed:
                 text = f"the volume of {member.name} may have writes that {verdict.keeper} lacks: {verdict.doubt}"
-                if member.name in self.platform.skipped():
+                if member.name in self.platform.skips.names():
                     self._keep(member, "VolumeOnLostNode", text)
                 else:
                     doubts.append(Hazard(HazardKind.DISCARDS_WRITES, member.name, text))
@@ -214,21 +216,23 @@ class Replacement(Job[HealingStep]):
         """Replace all members of a node, or none: no deploy could let the new ones join while another is left."""
         # To skip a member is no fence, so a skipped one is here before its time is up.
         early = Verdict(obstacle="its time is not up")
-        overdue = [(one, self._judge(one) if one.overdue else early) for one in self.rollout.lost if one.may_run]
+        overdue = [
+            (one, self._judge(one) if one.overdue else early) for one in self.rollout.snapshot.lost if one.may_run
+        ]
         obstacles = {}
         for member, verdict in overdue:
             no_vote = "" if verdict.serves else "no vote has replaced it as the primary"
             if why := verdict.obstacle or no_vote or verdict.doubt:
                 obstacles[member.node.name] = f"{member.name} stays, because {why}"
         staying = [member for member, _ in overdue if member.node.name in obstacles]
-        needed = [member for member in staying if member.name not in self.platform.skipped()]
+        needed = [member for member in staying if member.name not in self.platform.skips.names()]
         self.refusal = missing_fence(needed, obstacles) or self.refusal
         return [GiveUpVolume(one, verdict.keeper) for one, verdict in overdue if one.node.name not in obstacles]
 
     def _for_drained(self) -> list[HealingStep]:
         steps: list[HealingStep] = []
         seconds = pods_of(self.platform.spec).retire_after
-        for member in (member for member in self.rollout.lost if member.node.drained):
+        for member in (member for member in self.rollout.snapshot.lost if member.node.drained):
             if member.overdue:
                 verdict = self._judge(member)
             elif seconds:
@@ -250,10 +254,10 @@ class Replacement(Job[HealingStep]):
         needs_volume = member.pod is None or not member.pod.empty_dir
         if needs_volume and (member.claim is None or not gets_new_volume(platform.spec)):
             return Verdict(obstacle="it can't get another volume")
-        lost = {one.name for one in self.rollout.lost}
+        lost = {one.name for one in self.rollout.snapshot.lost}
         others = {
             name: pod.node
-            for name, pod in self.rollout.pods.items()
+            for name, pod in self.rollout.snapshot.pods.items()
             if name.rpartition("-")[0] == stateful_set and name not in lost
         }
         judge = judge_retirement if member.node.drained else judge_loss
@@ -264,5 +268,5 @@ class Replacement(Job[HealingStep]):
         return verdict
 
     @cached_property
-    def _nodes(self) -> list[Object]:
+    def _nodes(self) -> Sequence[Object]:
         return read_nodes(self.platform.api)

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import socket
 from collections.abc import Iterator
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass, field
 from ipaddress import ip_address, ip_network
 
 from shardwright.errors import PlanError
@@ -24,10 +24,10 @@ from shardwright.platforms.kubernetes.control.network.outer_services import (
     read_outer_addresses,
     surplus_services,
 )
-from shardwright.platforms.kubernetes.control.platform import KubernetesPlatform, Rollout
-from shardwright.platforms.kubernetes.control.rollout.apply_manifests import ObjectChange
+from shardwright.platforms.kubernetes.control.platform import KubernetesPlatform
 from shardwright.platforms.kubernetes.expose import expose_of, exposed, outer_service, placed, with_addresses
 from shardwright.platforms.kubernetes.manifests import pods_of, wanted_members
+from shardwright.platforms.kubernetes.plan import Rollout
 from shardwright.ports import Clock
 from shardwright.spec.model import ClusterSpec
 from shardwright.spec.model.expose import Expose, OuterAddress, ServiceType
@@ -59,7 +59,6 @@ class Outside:
     previews: bool = False
     deadline: float = 0.0
     _found: OuterAddresses = field(default_factory=lambda: OuterAddresses({}, {}), init=False)
-    _postponed: list[ObjectChange] = field(default_factory=list, init=False)
 
     def read(self, spec: ClusterSpec) -> ClusterSpec:
         """The spec with the addresses that the Services have now. Unchanged without `kubernetes.expose`.
@@ -108,11 +107,11 @@ class Outside:
         """
         spec, expose = platform.spec, expose_of(platform.spec)
         assert expose is not None
-        services = {m.name: m.exposes for m in rollout.manifests if m.exposes}
+        services = {m.name: m.exposes for m in rollout.blueprint.first if m.exposes}
         policies = [change for change in rollout.changes if change.manifest.kind == "NetworkPolicy"]
         changes = [change for change in rollout.changes if change.manifest.exposes]
         before = read_outer_addresses(self.api, spec.name, expose)
-        platform.apply([*policies, *changes])  # a node port has no other filter
+        platform.writer.apply([*policies, *changes])  # a node port has no other filter
         created = {change.manifest.exposes for change in changes if not change.fields}
         awaited = [name for name in services.values() if name in created or name not in before.saved]
         found = await_outer_addresses(self.api, self.clock, spec.name, expose, awaited, self.progress)
@@ -120,19 +119,8 @@ class Outside:
         if new:
             self.deadline = self.clock.now() + expose.timeout
         if new and self.needs.address_per_server:
-            running = [pod for pod in rollout.pods.values() if pod.running and not pod.leaving]
+            running = [pod for pod in rollout.snapshot.pods.values() if pod.running and not pod.leaving]
             self._await_open(expose, [*placed(with_addresses(spec, new), self.needs, running).values()])
-
-    def keeping_policy(self, spec: ClusterSpec, rollout: Rollout) -> Rollout:
-        """The rollout without a change of the NetworkPolicy, if that still guards Services that go after the proof."""
-        policy = [c for c in rollout.changes if c.fields and str(c.manifest) == f"NetworkPolicy {spec.name}"]
-        self._postponed = policy if policy and surplus_services(self.api, spec) else []
-        return replace(rollout, changes=[change for change in rollout.changes if change not in self._postponed])
-
-    def finish(self, platform: KubernetesPlatform) -> None:
-        """Write what `keeping_policy` has left out, if the outer Services are gone."""
-        if self._postponed and not surplus_services(self.api, platform.spec):
-            platform.apply(self._postponed)
 
     def _await_open(self, expose: Expose, closed: list[OuterAddress]) -> None:
         """Returns at the deadline, too: this machine may have no route there. The proof reports what is left."""

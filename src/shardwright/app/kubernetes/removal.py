@@ -14,9 +14,15 @@ from shardwright.model.hazard_kind import HazardKind
 from shardwright.model.plan import Hazard, Phase, Plan
 from shardwright.model.progress import PhaseProgress
 from shardwright.model.seat import Seat
+from shardwright.platforms.kubernetes.control.own_objects import KINDS, protect_objects, read_objects
 from shardwright.platforms.kubernetes.control.platform import KubernetesPlatform
+from shardwright.platforms.kubernetes.control.pods.trial_sets import end_trials
 from shardwright.platforms.kubernetes.control.pods.watch_pods import read_pods
+from shardwright.platforms.kubernetes.control.records.key_record import read_key_record, record_name
 from shardwright.platforms.kubernetes.control.records.reconciler_status import before_removal
+from shardwright.platforms.kubernetes.control.storage.disk_pods import end_disk_pods
+from shardwright.platforms.kubernetes.control.storage.eviction_note import note_eviction_limit
+from shardwright.platforms.kubernetes.control.storage.restores import is_closed
 from shardwright.platforms.kubernetes.control.storage.volumes import read_claims
 from shardwright.platforms.kubernetes.manifests import pods_of
 from shardwright.platforms.kubernetes.terminating_claims import claim_losses
@@ -48,14 +54,20 @@ class PodRemoval(Job[DeleteObject]):
     def plan(self) -> Plan[DeleteObject]:
         """See `Job.plan`. Even without objects, the phase deletes the helper pods that a killed run has left."""
         hazards = () if self._with_data else (*self._stop_hazards(), *self._last_copy_hazards())
-        steps = tuple(map(DeleteObject, self.platform.objects(with_data=self._with_data)))
+        steps = tuple(DeleteObject(f"{kind} {name}") for kind, name in self._objects())
         return Plan((Phase("delete objects", steps),), hazards)
 
     def carry_out(self, phase: Phase[DeleteObject], progress: PhaseProgress) -> None:  # noqa: ARG002 - as in `Job`
         """See `Job.carry_out`. The reconciler is paused first; what it has made until then is deleted, too."""
         self._reconciler_notes += before_removal(self.platform.api, self.platform.spec.name, with_data=self._with_data)
-        platform = self.platform
-        platform.remove(with_data=self._with_data)
+        platform, api, cluster = self.platform, self.platform.api, self.platform.spec.name
+        end_trials(api, cluster)
+        end_disk_pods(api, platform.clock, cluster)
+        if not self._with_data:  # without their StatefulSet, Argo CD spares only claims that are protected
+            protect_objects(api, cluster, "PersistentVolumeClaim")
+            note_eviction_limit(api, platform.spec)
+        for kind, name in self._objects():
+            platform.writer.delete(kind, name)
         # A claim stays until its pod has ended. Until then, a deploy would take it for data.
         if self._with_data:
             wait = Wait(platform.clock, CLAIMS_LIMIT, pause=0.5, progress=progress.progress, phase=progress.name)
@@ -82,6 +94,16 @@ class PodRemoval(Job[DeleteObject]):
     @property
     def _with_data(self) -> bool:
         return self.session.request.deletes_data
+
+    def _objects(self) -> list[tuple[str, str]]:
+        api, cluster = self.platform.api, self.platform.spec.name
+        kinds = [*KINDS, "PersistentVolumeClaim"] if self._with_data else [*KINDS]
+        if not self._with_data and is_closed(api, cluster):  # only the Secret says that the data is incomplete
+            kinds.remove("Secret")
+        objects = [(kind, one["metadata"]["name"]) for kind in kinds for one in read_objects(api, kind, cluster)]
+        if self._with_data and read_key_record(api, cluster) is not None:
+            objects.append(("ConfigMap", record_name(cluster)))
+        return objects
 
     def _stop_hazards(self) -> Iterator[Hazard]:
         spec, running = self.session.environment.spec, self.platform.running()

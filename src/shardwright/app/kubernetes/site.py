@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
-from contextlib import closing, contextmanager
-from dataclasses import dataclass, field, replace
+from contextlib import closing, contextmanager, suppress
+from dataclasses import dataclass, replace
 from datetime import datetime
-from functools import partial
+from functools import cached_property, partial
 from typing import TYPE_CHECKING, Any
 
 from shardwright.adapters.clock import RealClock
@@ -30,7 +30,7 @@ from shardwright.model.hazard_kind import HazardKind
 from shardwright.model.key_record import read_record
 from shardwright.model.placement import PlaceForecast
 from shardwright.model.plan import Hazard
-from shardwright.model.process import beside, server_of
+from shardwright.model.process import server_of
 from shardwright.model.refusals import as_one, collected
 from shardwright.model.report import Finding, Report
 from shardwright.model.run import Command
@@ -39,28 +39,31 @@ from shardwright.model.wire import Silence
 from shardwright.modes.mode import RunResult
 from shardwright.platforms.kubernetes.control.client.api import Api
 from shardwright.platforms.kubernetes.control.client.kubeconfig import login
+from shardwright.platforms.kubernetes.control.failures.down_pods import Skips
 from shardwright.platforms.kubernetes.control.failures.lost_nodes import lost_nodes
-from shardwright.platforms.kubernetes.control.platform import KubernetesPlatform, Rollout
+from shardwright.platforms.kubernetes.control.platform import KubernetesPlatform
 from shardwright.platforms.kubernetes.control.pods.watch_pods import read_pods
 from shardwright.platforms.kubernetes.control.records.password_record import with_rotations
 from shardwright.platforms.kubernetes.control.records.secrets import secret_fields
 from shardwright.platforms.kubernetes.control.records.stored_ca import ca_secret, read_ca
 from shardwright.platforms.kubernetes.control.rollout.accept_logins import secret_with_users
-from shardwright.platforms.kubernetes.control.rollout.pod_memory import require_room
+from shardwright.platforms.kubernetes.control.rollout.executor import RolloutRun
 from shardwright.platforms.kubernetes.control.storage.restores import (
     claims_of_pods,
     is_closed,
     read_records,
     write_record,
 )
-from shardwright.platforms.kubernetes.control.storage.unreached_data import pods_with_data, silent_pods
-from shardwright.platforms.kubernetes.control.storage.volumes import has_new_volume, read_claims
+from shardwright.platforms.kubernetes.control.storage.unreached_data import silent_pods
+from shardwright.platforms.kubernetes.control.storage.volumes import read_claims
 from shardwright.platforms.kubernetes.manifests import pods_of
 from shardwright.platforms.kubernetes.memory_change import lower_limit, refuse_outgrown
 from shardwright.platforms.kubernetes.nodes import NodeImage
-from shardwright.platforms.kubernetes.pod_names import declared_seats, set_name
+from shardwright.platforms.kubernetes.plan import Rollout
+from shardwright.platforms.kubernetes.pod_memory import require_room
+from shardwright.platforms.kubernetes.pod_names import declared_seats
 from shardwright.platforms.kubernetes.pods import PodState
-from shardwright.platforms.kubernetes.standalone import pods_without_sentinel
+from shardwright.platforms.kubernetes.volumes import has_new_volume, pods_with_data
 from shardwright.ports import Supervisor
 from shardwright.server.load import ServerLoad
 from shardwright.server.replies import number, parse_fields, text_of
@@ -68,6 +71,7 @@ from shardwright.server.users import UserLines
 from shardwright.spec.model import ClusterSpec
 
 if TYPE_CHECKING:
+    from shardwright.app.kubernetes.disks import Volumes
     from shardwright.app.site import DataShell, Healing, Power
     from shardwright.platforms.hosts.control.connections import Connections
     from shardwright.platforms.seed_files import SeedFiles
@@ -120,8 +124,7 @@ def open_pods(
             progress=progress,
         )
         session = new_session(replace(environment, places=platform.places), platform)
-        platform.skipped = lambda: {seat.name for seat in session.down}
-        platform.skip_again = partial(_skip_again, session)
+        platform.skips = Skips(lambda: {seat.name for seat in session.down}, partial(_skip_again, session))
         yield PodSite(session, platform, image, nodes, outside)
     finally:
         api.close()
@@ -134,10 +137,9 @@ def _skip_again(session: Session) -> None:
 
 @dataclass
 class PodSite(AssignsVolumes, ExposesServers, Heals):
-    """See `Site`. `image` is that of the bundled engine; None if `cluster.yml` names another.
+    """See `Site`. It adds the servers' answers to the platform's plan.
 
-    `_unchanged` says that `_rollout` still describes the pods. `_has_data` has the result of the last look at the disks.
-    `_missed` is that of `Volumes`.
+    `image` is that of the bundled engine; None if `cluster.yml` names another.
     """
 
     session: Session
@@ -145,33 +147,39 @@ class PodSite(AssignsVolumes, ExposesServers, Heals):
     image: NodeImage | None
     nodes: Connections | None
     outside: Outside
-    _rollout: Rollout | None = None
-    _unchanged: bool = False
-    _has_data: dict[str, bool] = field(default_factory=dict)
-    _missed: set[str] = field(default_factory=set)
+
+    @property
+    def _deploy(self) -> RolloutRun:
+        assert self.platform.deploy is not None, "inspect first"
+        return self.platform.deploy
+
+    @property
+    def _unwritten(self) -> Rollout | None:
+        """The plan of the last inspection, as long as it describes the pods."""
+        deploy = self.platform.deploy
+        return deploy.rollout if deploy is not None and not deploy.is_written else None
 
     def inspect(self) -> None:
         """See `Site.inspect`."""
-        environment, self._unchanged = self.session.environment, False
+        environment, request = self.session.environment, self.session.request
         if (spec := self.outside.read(environment.spec)) != environment.spec:
-            environment = _with_certificates(replace(environment, spec=spec), self.session.request, self.platform.api)
-            self.platform.use_addresses(spec, environment.certificates)
+            environment = _with_certificates(replace(environment, spec=spec), request, self.platform.api)
+            self.platform.spec, self.platform.certificates = spec, environment.certificates
             self.session.use(environment, self.platform)
-        request = self.session.request
         if request.plan is not None or request.out is not None:
             self.outside.require_deployed(spec)
         refusals: list[ShardwrightError] = []
         with collected(refusals):
             refuse_unnamed_hosts(spec, self.platform.needs, environment.in_secret)
-        if (rollout := self.platform.inspect(refusals)) is not None:
-            self._rollout, self._unchanged = rollout, True
-            pods = pods_without_sentinel(self.platform.needs, rollout.pods.values())
-            if pods and not request.restart:
-                text = f"{pods[0].name} gets its Sentinel only by a restart, and this run may restart nothing"
-                refusals.append(PlanError("option-refused", text, hint="leave out restart=no"))
-            with collected(refusals):
-                self._refuse_outgrown_limit(rollout)
+        rollout = self.platform.plan().rollout
+        refusals += rollout.refusals
+        for pod in rollout.without_sentinel if not request.restart else ():
+            text = f"{pod.name} gets its Sentinel only by a restart, and this run may restart nothing"
+            refusals.append(PlanError("option-refused", text, hint="leave out restart=no"))
+        with collected(refusals):
+            self._refuse_outgrown_limit(rollout)
         if refusals:
+            self._deploy.rollout = replace(rollout, refusals=refusals)
             raise as_one(refusals)
 
     def _refuse_outgrown_limit(self, rollout: Rollout) -> None:
@@ -179,14 +187,14 @@ class PodSite(AssignsVolumes, ExposesServers, Heals):
         spec = self.platform.spec
         if not any(lower_limit(spec, pod) for pod in rollout.resized):
             return
-        loads = {pod: ServerLoad.of(info) for pod, info in self._memory_info(rollout).items()}
-        present = {*(name for name, pod in rollout.pods.items() if pod.answers), *self.platform.skipped()}
-        refuse_outgrown(spec, loads, {*rollout.names} - present)
+        loads = {pod: ServerLoad.of(info) for pod, info in self._memory_info(rollout.snapshot.pods).items()}
+        answering = {name for name, pod in rollout.snapshot.pods.items() if pod.answers}
+        refuse_outgrown(spec, loads, {*self.platform.skips.living(rollout.blueprint.awaited)} - answering)
 
-    def _memory_info(self, rollout: Rollout) -> dict[PodState, Mapping[str, str]]:
+    def _memory_info(self, pods: Mapping[str, PodState]) -> dict[PodState, Mapping[str, str]]:
         """The fields of `INFO` about memory and keys, of each server that answers."""
-        names = {name for name, pod in rollout.pods.items() if pod.answers} - {*self.platform.skipped()}
-        self.platform.look_at(rollout.pods)
+        names = self.platform.skips.living(name for name, pod in pods.items() if pod.answers)
+        self.platform.look_at(pods)
         places = self.platform.places
         seats = [seat for seat in places.seats if seat.name in names and seat.name in places.endpoints]
         with closing(self.session.transport()) as transport:
@@ -194,91 +202,71 @@ class PodSite(AssignsVolumes, ExposesServers, Heals):
         infos: dict[PodState, Mapping[str, str]] = {}
         for seat, answer in answers.items():
             if not isinstance(answer, Silence) and isinstance(answer[0], bytes):
-                infos[rollout.pods[seat.name]] = parse_fields(text_of(answer[0]))
+                infos[pods[seat.name]] = parse_fields(text_of(answer[0]))
         return infos
 
     def forecast(self) -> tuple[PlaceForecast, ...]:
         """See `Site.forecast`."""
+        namespace = self.platform.api.namespace
         try:
             self.inspect()
         except PlanError as refusal:
-            try:
-                *nodes, objects = self.platform.forecast()
-            except ShardwrightError:  # the refusal explains it
-                nodes, objects = [], PlaceForecast(self.platform.api.namespace)
-            return (*nodes, replace(objects, refusals=(refusal,)))
-        *nodes, objects = self.platform.forecast(self._rollout)
-        assert self._rollout is not None
-        skipped = SkippedPods(self.session, self.platform)
-        returned = skipped.returned(self._rollout.pods.values())
+            nodes: Sequence[PlaceForecast] = ()
+            with suppress(ShardwrightError):  # the refusal explains it
+                nodes = self.platform.unready()
+            lines = self._unwritten.lines() if self._unwritten is not None else ()
+            return (*nodes, PlaceForecast(namespace, tuple(lines), (refusal,)))
+        rollout, skipped = self._deploy.rollout, SkippedPods(self.session, self.platform)
+        returned = skipped.returned(rollout.snapshot.pods.values())
         for pod in returned:
             self.session.stopping |= {*skipped.processes_of(Seat(pod.name, pod.node))}
-        objects = replace(objects, changes=(*map(restart_text, returned), *objects.changes))
-        return (*nodes, with_new_ca(self.session, self.platform, objects))
+        objects = PlaceForecast(namespace, (*map(restart_text, returned), *rollout.lines()))
+        return (*self.platform.unready(), with_new_ca(self.session, self.platform, objects))
 
     def rewriting(self) -> tuple[Seat, ...]:
         """See `Site.rewriting`. Servers that `cluster.yml` no longer declares still hold data, so they count.
 
         Those on lost nodes do not. They can't confirm a new password, and the pods that replace them read the new files.
+        Nor do those without a Service, which can't be reached.
         """
-        lost = {member.name for member in self._rollout.lost} if self._rollout is not None else set()
-        return tuple(
-            seat for seat in self.platform.rewriting() if seat.name not in lost and seat not in self.session.down
-        )
+        rollout, running = self._deploy.rollout, self.platform.look_running()
+        if not rollout.rewrites_servers:
+            return ()
+        reached = self.platform.places.endpoints.keys() - {member.name for member in rollout.snapshot.lost}
+        return tuple(seat for seat in running if seat.name in reached and seat not in self.session.down)
 
     def catch_up(self) -> None:
         """See `Site.catch_up`."""
         if follow_new_ca(self.session, self.platform):
             skip_down_members(self.session)  # the living members could not be asked before
             self.inspect()
-        assert self._rollout is not None
         skipped = SkippedPods(self.session, self.platform)
-        if returned := skipped.returned(self._rollout.pods.values()):
+        if returned := skipped.returned(self._deploy.rollout.snapshot.pods.values()):
             skipped.restart(returned)
             self.inspect()
 
     def switches_together(self) -> bool:
         """See `Site.switches_together`. Ports can't change, and each pod has its own list of modules."""
-        return self.platform.switches_persistence
+        return bool(self._deploy.rollout.blueprint.appendonly)
 
     def expected_supervisor(self) -> Supervisor | None:
         """See `Site.expected_supervisor`."""
-        rollout = self._rollout_to_judge()
-        return None if rollout is None else self.platform.supervisor_after(rollout, self.new_processes())
+        rollout = self._unwritten
+        if rollout is None or not rollout.changes or not rollout.all_run:
+            return None
+        return self.platform.supervisor_after(rollout.restarts)
 
     def awaiting_engine(self) -> list[Seat]:
         """See `Site.awaiting_engine`. From then on, each eviction gives a server the new image."""
-        rollout = self._rollout_to_judge()
-        if rollout is None:
-            return []
-        sets = [change for change in rollout.changes if change.manifest.kind == "StatefulSet"]
-        paths = [field.path for change in sets for field in change.fields]
-        created = {change.manifest.name for change in sets if not change.fields}
-        has_orphans = any(set_name(self.platform.spec.name, pod.shard) in created for pod in rollout.pods.values())
-        if not has_orphans and not any(path.startswith("spec.template.spec.containers") for path in paths):
-            return []
-        image = pods_of(self.platform.spec).image
-        names = {name for name, pod in rollout.pods.items() if pod.answers and not pod.has_image(image)}
-        return [seat for seat in self.platform.running() if seat.name in names and seat not in self.session.down]
-
-    def _rollout_to_judge(self) -> Rollout | None:
-        """The rollout, until it is written."""
-        return self._rollout if self._unchanged else None
+        names = self._unwritten.awaiting_image() if self._unwritten is not None else ()
+        running = self.platform.running() if names else ()
+        return [seat for seat in running if seat.name in names and seat not in self.session.down]
 
     def new_processes(self) -> set[str]:
         """See `Site.new_processes`."""
-        names = set()
-        for seat in self._new_seats(self._rollout) if self._rollout is not None else ():
-            names |= {seat.name, *(beside(seat, process.name).name for process in self.platform.processes[1:])}
-        return names
-
-    def _new_seats(self, rollout: Rollout) -> list[Seat]:
-        used = {*rollout.pods, *pods_with_data(self.platform.spec.name, rollout.claims)}
-        return [
-            seat
-            for seat in declared_seats(self.platform.spec)
-            if seat.name not in used and seat not in self.session.down
-        ]
+        skipped = SkippedPods(self.session, self.platform)
+        new = self.platform.deploy.rollout.new if self.platform.deploy is not None else ()
+        return {seat.name for name in new for seat in skipped.processes_of(Seat(name, name))}
 
     def down_members(self) -> Mapping[Seat, str]:
         """See `Site.down_members`."""
@@ -287,20 +275,17 @@ class PodSite(AssignsVolumes, ExposesServers, Heals):
     def needs_survey(self) -> bool:
         """See `Site.needs_survey`. It asks only if no inspection is current, or to find the servers' addresses."""
         api, spec = self.platform.api, self.platform.spec
-        try:
-            if self._rollout is not None and self._unchanged:
-                pods, claims, cut_off = self._rollout.pods, self._rollout.claims, bool(self._rollout.lost)
-            else:
-                pods, claims, nodes = read_pods(api, spec.name), read_claims(api, spec), lost_nodes(api)
-                cut_off = any(pod.node in nodes or not pod.ready for pod in pods.values())
-            with_data = pods_with_data(spec.name, claims) or _without_claims(pods)
-            if not with_data:
-                return False
-            if not (cut_off or silent_pods((*with_data, *pods), pods) or self._has_new_starts(pods.values())):
-                return False
-            self.platform.look_at(pods)
-        except ShardwrightError:  # the run goes on, or fails with an error of its own
+        if (rollout := self._unwritten) is not None:
+            pods, claims, cut_off = rollout.snapshot.pods, rollout.snapshot.claims, bool(rollout.snapshot.lost)
+        else:
+            pods, claims, nodes = read_pods(api, spec.name), read_claims(api, spec), lost_nodes(api)
+            cut_off = any(pod.node in nodes or not pod.ready for pod in pods.values())
+        with_data = pods_with_data(spec.name, claims) or _without_claims(pods)
+        if not with_data:
             return False
+        if not (cut_off or silent_pods((*with_data, *pods), pods) or self._has_new_starts(pods.values())):
+            return False
+        self.platform.look_at(pods)
         return True
 
     def _has_new_starts(self, pods: Iterable[PodState]) -> bool:
@@ -309,32 +294,24 @@ class PodSite(AssignsVolumes, ExposesServers, Heals):
         records = filter(None, map(read_record, self.platform.key_records())) if starts else ()
         return any(max(starts) >= record.written for record in records)
 
-    def disks(self, stopped: Collection[Seat]) -> Mapping[Seat, Disk]:
-        """See `Site.disks`."""
+    @cached_property
+    def _volumes(self) -> Volumes:
         from shardwright.app.kubernetes.disks import Volumes  # most runs don't need its imports
 
-        changes = self._rollout.changes if self._rollout is not None else ()
-        changing = [one.manifest.name for one in changes if one.manifest.kind == "StatefulSet" and one.fields]
-        disks = Volumes(
-            self.platform, self.session, missed=self._missed, changing=changing, skipped=self.platform.skipped()
-        ).read(stopped)
-        self._has_data.clear()
-        self._has_data |= {seat.name: disk.position is not None for seat, disk in disks.items() if not disk.unknown}
-        return disks
+        return Volumes(self.platform, self.session)
+
+    def disks(self, stopped: Collection[Seat]) -> Mapping[Seat, Disk]:
+        """See `Site.disks`."""
+        return self._volumes.read(stopped)
 
     def set_aside(self, seats: Collection[Seat], *, with_identity: bool = False) -> None:
         """See `Site.set_aside`."""
-        from shardwright.app.kubernetes.disks import Volumes  # most runs don't need its imports
-
-        if names := [seat.name for seat in seats]:
-            Volumes(self.platform, self.session).set_aside(names, with_identity=with_identity)
-            self._has_data |= dict.fromkeys(names, False)
+        if seats:
+            self._volumes.set_aside([seat.name for seat in seats], with_identity=with_identity)
 
     def mark_disks(self, seats: Collection[Seat], mark: DiskVerb, newer: Sequence[str] = ()) -> None:
         """See `Site.mark_disks`."""
-        from shardwright.app.kubernetes.disks import Volumes  # most runs don't need its imports
-
-        Volumes(self.platform, self.session).mark([seat.name for seat in seats], mark, newer)
+        self._volumes.mark([seat.name for seat in seats], mark, newer)
 
     def data_shell(self, seat: Seat) -> DataShell:
         """See `Site.data_shell`."""
@@ -344,31 +321,25 @@ class PodSite(AssignsVolumes, ExposesServers, Heals):
 
     def accept_logins(self, lines: UserLines) -> None:
         """See `Site.accept_logins`."""
-        assert self._rollout is not None
-        self.platform.apply(secret_with_users(self.platform.api, self._rollout.changes, lines))
+        self.platform.writer.apply(secret_with_users(self.platform.api, self._deploy.rollout.changes, lines))
 
     def prepare(self, before_start: Callable[[], object] = tuple) -> None:
         """See `Site.prepare`."""
-        assert self._rollout is not None
         if pods_of(self.platform.spec).expose is not None:
-            self.outside.create(self.platform, self._rollout)
+            self.outside.create(self.platform, self._deploy.rollout)
             self.inspect()  # the ConfigMap and the certificate need the addresses
-        spec, api = self.session.environment.spec, self.platform.api
-        rollout = self.outside.keeping_policy(spec, self._rollout)
-        if rollout.resized:
-            infos = self._memory_info(rollout).values()
-            rollout = replace(rollout, maxmemories=[number(info, "maxmemory") for info in infos])
+        rollout = self._deploy.rollout
+        infos = self._memory_info(rollout.snapshot.pods).values() if rollout.resized else ()
         if HazardKind.RESTART_LOSES_KEYS in self.session.request.allow:  # these pods restart outside a plan
-            restarted = pods_without_sentinel(self.platform.needs, rollout.pods.values())
+            restarted = rollout.without_sentinel
             self.session.keys.allow(Hazard(HazardKind.RESTART_LOSES_KEYS, pod.name, "") for pod in restarted)
-        try:
-            self.platform.prepare(rollout, lambda: ready_nodes(spec, self.image, api, self.nodes), before_start)
-        finally:
-            self._unchanged = False
+        prepare_nodes = partial(ready_nodes, self.platform.spec, self.image, self.platform.api, self.nodes)
+        self._deploy.start([number(info, "maxmemory") for info in infos], prepare_nodes, before_start)
 
     def save_settings(self, names: Collection[str] | None = None) -> None:
         """See `Site.save_settings`."""
-        self.platform.save_settings(names)
+        if self.platform.deploy is not None:
+            self.platform.deploy.save_settings(names)
 
     def outside_findings(self, report: Report) -> tuple[Finding, ...]:
         """See `ExposesServers.outside_findings`."""
@@ -380,8 +351,7 @@ class PodSite(AssignsVolumes, ExposesServers, Heals):
 
     def finish(self, proof: RunResult) -> None:
         """See `Site.finish`."""
-        self.platform.delete_emptied_pods(proof.report)
-        self.outside.finish(self.platform)
+        self._deploy.finish(proof.report)
 
     def data(self) -> tuple[str, bool]:
         """See `Site.data`."""
@@ -416,8 +386,7 @@ class PodSite(AssignsVolumes, ExposesServers, Heals):
 
     def use(self, environment: Environment) -> None:
         """See `Site.use`."""
-        processes = next(iter(environment.mode.processes.values()))
-        self.platform = replace(self.platform, spec=environment.spec, processes=processes)
+        self.platform.spec, self.platform.processes = environment.spec, next(iter(environment.mode.processes.values()))
         self.session.use(environment, self.platform)
 
     def removal(self) -> Job[Any]:
@@ -428,18 +397,17 @@ class PodSite(AssignsVolumes, ExposesServers, Heals):
 
     def healing(self) -> Healing | None:
         """See `Heals.healing`."""
-        rollout = self._rollout
-        if rollout is None:
+        if self.platform.deploy is None:
             return None
         from shardwright.app.kubernetes.healing import PodHealing  # only deploys need its imports
 
-        return PodHealing(self.session, self.platform, rollout)
+        return PodHealing(self.session, self.platform, self.platform.deploy.rollout)
 
     def power(self) -> Power:
         """See `Site.power`."""
         from shardwright.app.kubernetes.power import PodPower  # most runs don't need its imports
 
-        return PodPower(self.platform, self.session, self._has_data.get)
+        return PodPower(self.platform, self.session, self._volumes.has_data.get)
 
 
 def _without_claims(pods: Mapping[str, PodState]) -> list[str]:

@@ -62,14 +62,14 @@ class SkippedPods:
         for name in sorted(unfinished_restarts(api, spec.name).intersection(troubles) - on_lost_nodes):
             del troubles[name]
             if HazardKind.SKIPS_DOWN_MEMBERS in self.session.request.allow:
-                self.platform.not_skipped[name] = unfinished_restart_text(api.namespace, name)
+                self.platform.skips.obstacles[name] = unfinished_restart_text(api.namespace, name)
 
         # Asking any other pod would only cost a time-out.
         living = self._living([name for name in troubles.keys() - on_lost_nodes if name in pods and pods[name].address])
         down: dict[Seat, str] = {}
         for seat in self.session.environment.mode.processes:
             if seat.name in troubles and seat not in living:
-                self.platform.down_ids.setdefault(seat.name, pods[seat.name].uid if seat.name in pods else "")
+                self.platform.skips.first_ids.setdefault(seat.name, pods[seat.name].uid if seat.name in pods else "")
                 down |= {one: troubles[seat.name] for one in self.processes_of(seat) if one not in living}
         return down
 
@@ -79,7 +79,7 @@ class SkippedPods:
 
     def returned(self, pods: Collection[PodState]) -> list[PodState]:
         """The pods that a deploy has skipped, that are back, and that this run may restart. Changes nothing."""
-        included = [pod for pod in pods if pod.name not in self.platform.skipped()]
+        included = [pod for pod in pods if pod.name not in self.platform.skips.names()]
         marked = pods_behind(self.platform.api, self.platform.spec.name, included)
         if not marked:
             return []

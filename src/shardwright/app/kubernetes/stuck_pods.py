@@ -9,14 +9,16 @@ from shardwright.app.session import Session
 from shardwright.errors import ApplyError
 from shardwright.model.frozen import frozen
 from shardwright.platforms.kubernetes.control.failures.lost_nodes import lost_nodes
-from shardwright.platforms.kubernetes.control.failures.pod_repairs import may_repair
 from shardwright.platforms.kubernetes.control.nodes.label_nodes import node_labels
 from shardwright.platforms.kubernetes.control.nodes.make_directories import missing_directories
-from shardwright.platforms.kubernetes.control.platform import KubernetesPlatform, Rollout
+from shardwright.platforms.kubernetes.control.platform import KubernetesPlatform
 from shardwright.platforms.kubernetes.control.pods import readiness
 from shardwright.platforms.kubernetes.control.pods.watch_pods import not_running
 from shardwright.platforms.kubernetes.control.storage.disk_pods import end_disk_pods
 from shardwright.platforms.kubernetes.manifests import pods_of
+from shardwright.platforms.kubernetes.plan import Rollout
+from shardwright.platforms.kubernetes.pod_repairs import may_repair
+from shardwright.platforms.kubernetes.repairs import missing_objects
 from shardwright.spec.checks.kubernetes import node_label
 
 _SILENT = ("NotReady", "its server does not answer")
@@ -34,7 +36,7 @@ class StuckPods:
 
     def refuse(self) -> None:
         """See `Healing.refuse_unrepaired`. The replacement of lost members has a preview of its own."""
-        lost = {member.name for member in self.rollout.lost}
+        lost = {member.name for member in self.rollout.snapshot.lost}
         # A preview mounts no volume, so it can't tell whether the run would repair the files of a server that crashes.
         undecided = ("", "Terminating", "CrashLoopBackOff")
         failed = {name: why for name, why in self._find().items() if why[0] not in undecided}
@@ -48,7 +50,7 @@ class StuckPods:
             return False
         api, clock, cluster = platform.api, platform.clock, platform.spec.name
         end_disk_pods(api, clock, cluster)  # they may hold the volumes
-        living = [name for name in self.rollout.names if name not in platform.skipped()]
+        living = platform.skips.living(self.rollout.blueprint.awaited)
         awaited = [name for name in living if name in stuck or self._is_ready(name)]
         try:
             platform.wait.until_running(awaited, checked=True, meanwhile=platform.while_waiting)
@@ -57,28 +59,27 @@ class StuckPods:
                 if silent := sorted(self._down().intersection(silent)):
                     raise self._error(dict.fromkeys(silent, _SILENT), readiness.LIMIT)
         except ApplyError as error:
-            platform.skip_or_raise(error, awaited)
+            platform.skips.skip_or_raise(error, awaited)
         return True
 
     def _find(self) -> dict[str, tuple[str, str]]:
         """Reason and message for each such pod. Empty if the deploy writes nothing, or no member serves clients."""
         platform, rollout = self.platform, self.rollout
-        if not rollout.changes or not any(map(self._is_ready, rollout.names)):
+        if not rollout.changes or not any(map(self._is_ready, rollout.blueprint.awaited)):
             return {}
-        new = self.session.site.new_processes()
-        fenced = [member.name for member in rollout.lost if member.fenced and member.pod is not None]
-        others = {*new, *fenced, *rollout.adopting, *platform.skipped()}
-        unready = [name for name in rollout.names if name not in others and not self._is_ready(name)]
-        if not unready or rollout.missing_objects(new):
+        fenced = [member.name for member in rollout.snapshot.lost if member.fenced and member.pod is not None]
+        others = {*rollout.new, *fenced, *rollout.blueprint.adopting, *platform.skips.names()}
+        unready = [name for name in rollout.blueprint.awaited if name not in others and not self._is_ready(name)]
+        if not unready or missing_objects(rollout.blueprint, rollout.snapshot):
             return {}
 
-        reasons = platform.wait.why_not_running(unready, rollout.pods)
+        reasons = platform.wait.why_not_running(unready, rollout.snapshot.pods)
         down, stuck = self._down(), {}
         for name in unready:
-            if name not in reasons and name not in down and rollout.pods[name].answers:
+            if name not in reasons and name not in down and rollout.snapshot.pods[name].answers:
                 continue  # it copies its primary, or has to join
             why = reasons.get(name, _SILENT if name in down else ("", ""))
-            if name not in rollout.pods and not why[0]:
+            if name not in rollout.snapshot.pods and not why[0]:
                 continue  # somebody may have scaled its StatefulSet down
             if not any(may_repair(change, name, *why) for change in rollout.changes):
                 stuck[name] = why
@@ -100,10 +101,10 @@ class StuckPods:
         )
 
     def _is_ready(self, name: str) -> bool:
-        return readiness.is_ready(self.rollout.pods.get(name))
+        return readiness.is_ready(self.rollout.snapshot.pods.get(name))
 
     def _down(self) -> set[str]:
         return {seat.name for seat in self.session.site.down_members()}
 
     def _error(self, reasons: dict[str, tuple[str, str]], waited: float) -> ApplyError:
-        return not_running(reasons, len(self.rollout.names), waited, self.platform.api.namespace, "deploy")
+        return not_running(reasons, len(self.rollout.blueprint.awaited), waited, self.platform.api.namespace, "deploy")

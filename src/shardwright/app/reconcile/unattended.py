@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection, Sequence
+from collections.abc import Callable, Collection, Iterator, Sequence
+from contextlib import contextmanager
 from dataclasses import dataclass, replace
 
 from shardwright.app.data_safety import recovery
@@ -17,7 +18,7 @@ from shardwright.app.reconcile.schedule import PRIMARY, REPLICA, Member
 from shardwright.app.request import Request
 from shardwright.app.run import run_stages
 from shardwright.app.session import Session
-from shardwright.errors import PlanError, ShardwrightError
+from shardwright.errors import ShardwrightError
 from shardwright.members.run_context import RunContext
 from shardwright.model.frozen import frozen
 from shardwright.model.progress import Progress
@@ -103,44 +104,49 @@ class _UnattendedDeploy(Deploy):
     def names_causes(self) -> bool:
         return True
 
-    def inspect(self) -> None:
+    def install(self) -> None:
         refuse_empty_start(self.api, self.volumes, self.session)
         try:
-            super().inspect()
-        except PlanError as refusal:
-            # Nobody may answer for days.
-            self.repairs.follow_new_ca()
-            if leave_servers_in_reach(refusal.parts):
-                self.repairs.make()
+            super().install()
+        except ShardwrightError as error:
+            # Nobody may look for days.
+            if error.code != "lock-lost":
+                self._repair_despite(error)
             raise
 
     def survey(self) -> None:
         self.repairs.make()  # first, because the volume of a broken pod may take minutes to read
         super().survey()
 
-    def check_running_servers(self) -> None:
-        try:
-            super().check_running_servers()
-        except PlanError as refusal:
-            if leave_servers_in_reach(refusal.parts):
-                self.repairs.make(is_blocked=True)
-            try:
-                self._restore_objects()
-            except ShardwrightError as error:
-                self.session.warn(f"a deleted object was not created again: {error.message} [{error.code}]")
-            raise
-
-    def _restore_objects(self) -> None:
-        """A deleted object must not wait for a consent that nobody may give. The other objects stay as they are."""
+    def _repair_despite(self, error: ShardwrightError) -> None:
+        """Make the repairs of the plan. They bring no part of the edit that is refused, waits or has failed."""
         healing = self.healing()
-        assert isinstance(healing, PodHealing)
-        missing = healing.deleted_objects.find()
-        if self.files_refused:
-            missing = [one for one in missing if not one.configures_servers]
-        # The old password is gone with its Secret, so a pod that restarts has only the new one.
-        if any(one.kind == "Secret" and one.name == one.cluster for one in missing):
-            self.prepare_running_servers()
-        healing.deleted_objects.create(missing)
+        if not isinstance(healing, PodHealing):  # there is no plan
+            return
+        repairs, is_refused = healing.rollout.repairs, bool(healing.rollout.refusals)
+        if is_refused:  # the inspection has ended the run, before the stages that repair
+            self.repairs.follow_new_ca()
+            with self._warning_of("the replacement of lost members has failed", but=error):
+                if repairs.replaces_members and (healing.has_lost_members or repairs.objects):
+                    super().survey()
+                    self.replace_lost_members()
+        with self._warning_of("a deleted object was not created again", but=error):
+            self.session.require_lock()
+            takes_new_files = not is_refused and self.files_refused is False
+            healing.deleted_objects.restore(
+                with_sets=self.recovery.plan.refusal is None,  # else the user has to choose the copy that starts
+                before_new_secret=self.prepare_running_servers if takes_new_files else None,
+            )
+        if repairs.reaches_servers and (is_refused or leave_servers_in_reach(error.parts)):
+            self.repairs.make(is_blocked=self.recovery.plan.refusal is None)
+
+    @contextmanager
+    def _warning_of(self, text: str, *, but: ShardwrightError) -> Iterator[None]:
+        try:
+            yield
+        except ShardwrightError as failure:
+            if failure.message not in but.message:
+                self.session.warn(f"{text}: {failure.message} [{failure.code}]")
 
     def converge(self) -> None:
         if self.quiet_pods is not None:

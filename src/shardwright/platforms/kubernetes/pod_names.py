@@ -6,7 +6,7 @@ replaces it.
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 
 from shardwright.model.seat import Seat
 from shardwright.spec.model import ClusterSpec
@@ -33,6 +33,16 @@ def declared_seats(spec: ClusterSpec) -> tuple[Seat, ...]:
     Until then, each seat has a host and zone of its own.
     """
     return tuple(_declared(spec))
+
+
+def declared_names(spec: ClusterSpec) -> list[str]:
+    """The names of the pods that `cluster.yml` asks for."""
+    return [seat.name for seat in _declared(spec)]
+
+
+def pod_names(cluster: str, members: Mapping[str, int]) -> list[str]:
+    """The names of the pods, for these numbers of them by shard."""
+    return [f"{set_name(cluster, shard)}-{n}" for shard, count in members.items() for n in range(count)]
 
 
 def _declared(spec: ClusterSpec) -> Iterator[Seat]:

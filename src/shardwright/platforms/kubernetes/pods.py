@@ -139,6 +139,10 @@ class PodState:
         """Whether its server runs, has answered a probe, and is not about to end."""
         return self.running and not self.starting and not self.leaving
 
+    def is_outdated(self, revisions: Mapping[str, str]) -> bool:
+        """Whether it has another template than the newest of its shard, by the `revisions` of the shards."""
+        return revisions.get(self.shard, self.revision) != self.revision
+
     def has_image(self, wanted: str) -> bool:
         """Whether the pod was made with this image. Admission webhooks may have added a mirror or a digest."""
         path = re.sub(r"^[^/]*[.:][^/]*/", "", wanted)  # without the registry

@@ -10,7 +10,7 @@ import posixpath
 from collections.abc import Iterator, Mapping
 
 from shardwright.model.frozen import frozen
-from shardwright.platforms.kubernetes.pod_names import set_name
+from shardwright.platforms.kubernetes.pod_names import pod_names
 from shardwright.spec.model import ClusterSpec, Domain, HostSpec
 from shardwright.spec.model.policies import USER
 
@@ -41,7 +41,7 @@ def static_volumes(spec: ClusterSpec, members: Mapping[str, int]) -> Iterator[St
     ids = kube.security_context
     owner = f"{ids.get('runAsUser', USER)}:{ids.get('fsGroup', ids.get('runAsGroup', USER))}"
     if (export := kube.export) is not None:
-        for pod in (f"{set_name(spec.name, shard)}-{n}" for shard, count in members.items() for n in range(count)):
+        for pod in pod_names(spec.name, members):
             yield StaticVolume(
                 f"{kube.namespace}-{pod}", export.host, posixpath.join(export.directory, pod), pod, owner
             )

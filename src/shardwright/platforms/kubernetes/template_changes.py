@@ -7,10 +7,10 @@ from __future__ import annotations
 
 import json
 import re
-from collections.abc import Mapping
-from typing import Any
+from collections.abc import Iterable, Mapping
 
-Object = Mapping[str, Any]
+from shardwright.platforms.kubernetes.pods import REVISION, Object, PodState
+
 RESTARTED_AT = "kubectl.kubernetes.io/restartedAt"
 """The annotation of `kubectl rollout restart`."""
 _READ_BY_WEBHOOKS = re.compile(r"inject|admission|^istio\.io/rev$|^azure\.workload\.identity/")
@@ -34,6 +34,20 @@ def changed_labels(old: Object, new: Object) -> dict[str, str | None]:
     return {name: after.get(name) for name in {*before, *after} if before.get(name) != after.get(name)}
 
 
+def missing_labels(
+    pods: Iterable[PodState], revisions: Mapping[str, str], templates: Mapping[str, Object]
+) -> dict[str, dict[str, str | None]]:
+    """The labels that make outdated pods current, by the name of the pod. Leaves out pods that need a restart."""
+    labels = {}
+    for pod in pods:
+        if not pod.is_outdated(revisions) or pod.leaving:
+            continue
+        old, new = templates.get(pod.revision), templates.get(revisions[pod.shard])
+        if old is not None and new is not None and not needs_restart(old, new):
+            labels[pod.name] = changed_labels(old, new) | {REVISION: revisions[pod.shard]}
+    return labels
+
+
 def new_images(old: Object, new: Object) -> list[str]:
     """The images of the `new` template that a pod of the `old` one has not pulled, or not in that way."""
     known = pull_policies(old)
@@ -48,8 +62,12 @@ def new_images(old: Object, new: Object) -> list[str]:
 
 def pull_policies(template: Object) -> dict[str, str | None]:
     """The images of a template, each with its `imagePullPolicy`; None for the default."""
-    containers = (*template["spec"].get("initContainers", ()), *template["spec"]["containers"])
-    return {one["image"]: one.get("imagePullPolicy") for one in containers}
+    return {one["image"]: one.get("imagePullPolicy") for one in containers_of(template)}
+
+
+def containers_of(template: Object) -> tuple[Object, ...]:
+    """All containers of a template, also the init containers."""
+    return *template["spec"].get("initContainers", ()), *template["spec"]["containers"]
 
 
 def annotations_of(pod: Object) -> dict[str, str]:

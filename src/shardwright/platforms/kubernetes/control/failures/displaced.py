@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping
 
 from shardwright.platforms.kubernetes.control.client.api import Api, Object
-from shardwright.platforms.kubernetes.control.failures.lost_nodes import LostMember
+from shardwright.platforms.kubernetes.lost_members import LostMember
 
 DISPLACED = "shardwright/displaced-from"
 

@@ -7,8 +7,11 @@ still run. It outlives that pod: a kubelet that has just come back gives the nex
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterable, Iterator, Mapping
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
+from dataclasses import field
 
+from shardwright.errors import ApplyError
+from shardwright.model.frozen import frozen
 from shardwright.model.option_words import ENVIRONMENT
 from shardwright.model.report import Finding, Severity
 from shardwright.platforms.kubernetes.control.client.api import Api, Object
@@ -18,6 +21,36 @@ from shardwright.platforms.kubernetes.pods import PodState
 
 RESTARTING, SKIPPED = "shardwright/restarting-", "shardwright/skipped-"
 """The ordinal of the pod follows."""
+
+
+@frozen
+class Skips:
+    """The pods that a run goes on without.
+
+    Attributes:
+        names: gives them.
+        decide_again: looks again which pods those are.
+        first_ids: the ID of each pod when the run first found it down, by name.
+        obstacles: why the consent does not cover a pod that is down, by name.
+    """
+
+    names: Callable[[], Collection[str]] = tuple
+    decide_again: Callable[[], object] = tuple
+    first_ids: dict[str, str] = field(default_factory=dict)
+    obstacles: dict[str, str] = field(default_factory=dict)
+
+    def living(self, names: Iterable[str]) -> list[str]:
+        """Those of `names` that are not skipped."""
+        skipped = self.names()
+        return [name for name in names if name not in skipped]
+
+    def skip_or_raise(self, error: ApplyError, awaited: Collection[str]) -> None:
+        """Raise the error of a wait, unless pods are skipped now. One in a crash loop may have run at the first look."""
+        self.decide_again()
+        if self.obstacles:
+            raise error.amended(hint=f"{error.hint}. {min(self.obstacles.values())}") from None
+        if {*self.names()}.isdisjoint(awaited):
+            raise error
 
 
 def troubled_pods(

@@ -11,89 +11,27 @@ from __future__ import annotations
 
 import math
 import time
-from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
-from datetime import UTC, datetime, timedelta
+from collections.abc import Collection, Iterable, Mapping, Sequence
+from datetime import datetime
+from typing import Any
 
-from shardwright.errors import PlanError
-from shardwright.model.consent import missing_consent
-from shardwright.model.frozen import frozen
 from shardwright.model.hazard_kind import HazardKind
-from shardwright.model.plan import Hazard
 from shardwright.platforms.kubernetes.control.client.api import Api, Object, if_allowed
 from shardwright.platforms.kubernetes.control.nodes.label_nodes import read_nodes
-from shardwright.platforms.kubernetes.control.storage.unreached_data import pods_with_data
-from shardwright.platforms.kubernetes.control.storage.volumes import has_new_volume
+from shardwright.platforms.kubernetes.lost_members import OUT_OF_SERVICE, LostMember, LostNode, release_text
 from shardwright.platforms.kubernetes.manifests import pods_of
 from shardwright.platforms.kubernetes.node_fit import can_mount, is_cordoned, name_of, only_node, readiness, taints
 from shardwright.platforms.kubernetes.pods import PodState
+from shardwright.platforms.kubernetes.volumes import has_new_volume, pods_with_data
 from shardwright.spec.model import ClusterSpec
-
-OUT_OF_SERVICE = "node.kubernetes.io/out-of-service"
-
-
-@frozen
-class LostNode:
-    """A node that runs no pods, as far as Kubernetes knows; or takes no new ones.
-
-    Attributes:
-        name: its name.
-        state: what it does, in words: ``is out of service``.
-        since: when that began, as in RFC 3339; empty if unknown.
-        out_of_service: whether it has that taint.
-        deleted: whether Kubernetes has no such node any more.
-        drained: whether it works, but is cordoned.
-    """
-
-    name: str
-    state: str
-    since: str = ""
-    out_of_service: bool = False
-    deleted: bool = False
-    drained: bool = False
-
-
-@frozen
-class LostMember:
-    """A member whose pod or volume is on a lost node.
-
-    Attributes:
-        name: the name of its pod.
-        node: that node.
-        pod: its pod, if that is still bound to the node.
-        claim: its claim, if that has a volume.
-        stranded: whether no other node can mount that volume.
-        fenced: whether the node is known to be off.
-        overdue: whether it has been lost for as long as `kubernetes.healAfter` or `retireAfter` says.
-        retiring: whether `retireAfter` applies to it, now or later.
-        heal_after: the seconds of `healAfter`; 0 if that can't give it a new volume.
-    """
-
-    name: str
-    node: LostNode
-    pod: PodState | None
-    claim: Object | None
-    stranded: bool
-    fenced: bool
-    overdue: bool
-    retiring: bool = False
-    heal_after: int = 0
-
-    @property
-    def may_run(self) -> bool:
-        """Whether its server may still run, cut off from Kubernetes."""
-        return not self.fenced and not self.node.drained
-
-    @property
-    def volume_age(self) -> float:
-        """Seconds since its volume was made, if it was made empty; else infinite."""
-        claim = self.claim
-        if claim is None or not has_new_volume(claim) or claim["spec"].keys() & {"dataSource", "dataSourceRef"}:
-            return math.inf
-        return _seconds_since(claim["metadata"]["creationTimestamp"])
 
 
 def lost_members(
-    api: Api, spec: ClusterSpec, pods: Mapping[str, PodState], claims: Mapping[str, Object], allowed: Collection[str]
+    api: Api,
+    spec: ClusterSpec,
+    pods: Mapping[str, PodState],
+    claims: Mapping[str, Mapping[str, Any]],
+    allowed: Collection[str],
 ) -> list[LostMember]:
     """The members on lost nodes, in the order of their names.
 
@@ -136,7 +74,8 @@ def lost_members(
         bound = claim if claim is not None and claim["spec"].get("volumeName") else None
         heal_after = pods_of(spec).heal_after if pods_of(spec).export is None else 0
         held = pod if place else None
-        members.append(LostMember(name, node, held, bound, stranded, fenced, overdue, retiring, heal_after))
+        age = _volume_age(bound)
+        members.append(LostMember(name, node, held, bound, stranded, fenced, overdue, retiring, heal_after, age))
     return members
 
 
@@ -145,23 +84,10 @@ def lost_nodes(api: Api) -> dict[str, LostNode]:
     return _lost_among(if_allowed(lambda: read_nodes(api)) or ())
 
 
-def read_volume(api: Api, claim: Object | None) -> Object | None:
+def read_volume(api: Api, claim: Mapping[str, Any] | None) -> Object | None:
     """The PersistentVolume of a claim; None if it has none, or if we lack the right to read it."""
     name = claim["spec"].get("volumeName") if claim is not None else ""
     return if_allowed(lambda: api.get("PersistentVolume", name)) if name else None
-
-
-def missing_fence(members: Collection[LostMember], obstacles: Mapping[str, str] | None = None) -> PlanError | None:
-    """The error that asks to fence the nodes of these members; None if there are none.
-
-    `obstacles` says by node why `kubernetes.healAfter` does not replace them.
-    """
-    return missing_consent([*_fence_hazards(members, obstacles or {})], (), "to replace pods of a node")
-
-
-def taint_command(node: str) -> str:
-    """The command that fences a node."""
-    return f"kubectl taint node {node} {OUT_OF_SERVICE}=nodeshutdown:NoExecute"
 
 
 def fence(api: Api, members: Iterable[LostMember]) -> tuple[str, ...]:
@@ -170,43 +96,6 @@ def fence(api: Api, members: Iterable[LostMember]) -> tuple[str, ...]:
     for _, pod in held:
         api.delete("Pod", pod.name, pod.uid, gracePeriodSeconds=0)
     return tuple(release_text(member) for member, _ in held)
-
-
-def release_text(member: LostMember) -> str:
-    """What `fence` does to one member."""
-    return f"let go of {member.name} on node {member.node.name}, which {member.node.state}"
-
-
-def _fence_hazards(members: Collection[LostMember], obstacles: Mapping[str, str]) -> Iterator[Hazard]:
-    for node in {member.node.name: member.node for member in members}.values():
-        on_node = [member for member in members if member.node.name == node.name]
-        names = ", ".join(member.name for member in on_node)
-        text = (
-            f"node {node.name} {node.state}. If it is only cut off, {names} still runs there and writes to its volume"
-        )
-        if node.name in obstacles:
-            text += f". kubernetes.healAfter and retireAfter do not apply: {obstacles[node.name]}"
-        elif all(member.retiring for member in on_node):
-            text += ". If you have drained it, just wait until kubernetes.retireAfter has passed"
-        elif all(member.heal_after for member in on_node):
-            text += (
-                f". kubernetes.healAfter passes {_healing_time(on_node)}. A deploy then needs no consent, if other "
-                "members have their data and have taken over"
-            )
-        if node.deleted:
-            text += ". Make sure that the machine is off"
-        else:
-            text += f". Wait until the node is back; or turn the machine off, and say so:  {taint_command(node.name)}"
-        yield Hazard(HazardKind.FENCES_NODE, node.name, text)
-
-
-def _healing_time(members: Sequence[LostMember]) -> str:
-    """When the last of these members is overdue. A deleted node has no time, so their next pods start the count."""
-    seconds = members[0].heal_after
-    if not all(member.node.since for member in members):
-        return f"{seconds} s after Kubernetes has removed the old pods, which takes about a minute"
-    latest = max(datetime.fromisoformat(member.node.since) for member in members)
-    return f"at {(latest + timedelta(seconds=seconds)).astimezone(UTC):%Y-%m-%d %H:%M:%S} UTC"
 
 
 def _lost_among(nodes: Iterable[Object]) -> dict[str, LostNode]:
@@ -238,6 +127,12 @@ def _drained_home(volume: Object, working: Sequence[Object], waits_since: str) -
     if only_node(volume) and all(map(is_cordoned, homes)):
         return LostNode(name_of(homes[0]), "is cordoned", waits_since, drained=True)
     return None
+
+
+def _volume_age(claim: Mapping[str, Any] | None) -> float:
+    if claim is None or not has_new_volume(claim) or claim["spec"].keys() & {"dataSource", "dataSourceRef"}:
+        return math.inf
+    return _seconds_since(claim["metadata"]["creationTimestamp"])
 
 
 def _has_lasted(since: str, seconds: int) -> bool:

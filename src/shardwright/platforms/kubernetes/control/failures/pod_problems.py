@@ -9,8 +9,9 @@ from shardwright.model.option_words import ENVIRONMENT
 from shardwright.model.placement import PlaceForecast
 from shardwright.model.report import Finding, Severity
 from shardwright.platforms.kubernetes.control.client.api import Api
-from shardwright.platforms.kubernetes.control.failures.lost_nodes import lost_nodes, taint_command
+from shardwright.platforms.kubernetes.control.failures.lost_nodes import lost_nodes
 from shardwright.platforms.kubernetes.control.pods.watch_pods import PodWait, read_pods, read_revisions
+from shardwright.platforms.kubernetes.lost_members import taint_command
 from shardwright.platforms.kubernetes.manifests import pods_of
 from shardwright.platforms.kubernetes.pods import remedy
 from shardwright.spec.model import ClusterSpec

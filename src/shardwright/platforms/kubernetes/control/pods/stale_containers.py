@@ -11,6 +11,7 @@ from collections.abc import Collection, Iterable, Iterator
 from shardwright.model.option_words import ENVIRONMENT
 from shardwright.model.process import Needs
 from shardwright.model.report import Finding, Severity
+from shardwright.platforms.kubernetes.coming_restarts import NEW_CERTIFICATE, NEW_SCRIPTS, new_service
 from shardwright.platforms.kubernetes.containers import sidecar_secret
 from shardwright.platforms.kubernetes.control.client.api import Api, Object
 from shardwright.platforms.kubernetes.control.own_objects import read_objects
@@ -18,15 +19,8 @@ from shardwright.platforms.kubernetes.manifests import tls_secret
 from shardwright.platforms.kubernetes.pods import PodState
 from shardwright.spec.model import ClusterSpec
 
-NEW_SCRIPTS = "its sidecars have a new configuration"
-NEW_CERTIFICATE = "its Sentinel reads the new certificate at the start"
 _SAME_DATA = "shardwright/same-data"
 """An annotation with two times: of an apply that has left the data alone, and of the last write of the data."""
-
-
-def new_service(name: str) -> str:
-    """Why pods with haproxy must restart after the Service of a pod was made."""
-    return f"its haproxy looks up the new Service {name} at the start"
 
 
 def stale_containers(

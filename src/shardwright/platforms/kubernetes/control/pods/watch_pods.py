@@ -15,9 +15,10 @@ from uuid import uuid4
 from shardwright.errors import ApplyError
 from shardwright.model.progress import Progress
 from shardwright.model.work import Work
-from shardwright.platforms.kubernetes.control.client.api import Api, Object
+from shardwright.platforms.kubernetes.control.client.api import Api
 from shardwright.platforms.kubernetes.control.own_objects import read_objects
 from shardwright.platforms.kubernetes.pods import HOPELESS, SLOW, PodState, last_warnings, pod_state, remedy
+from shardwright.platforms.kubernetes.snapshot import is_observed, newest_revisions
 from shardwright.ports import Clock
 from shardwright.waiting import Wait
 
@@ -45,18 +46,8 @@ def read_pods(api: Api, cluster: str) -> dict[str, PodState]:
 
 
 def read_revisions(api: Api, cluster: str) -> dict[str, str]:
-    """The newest template revision of each shard.
-
-    Leaves out shards whose last change Kubernetes has not processed yet.
-    """
-    sets = read_objects(api, "StatefulSet", cluster)
-    seen = filter(_observed, sets)
-    return {s["metadata"]["labels"]["shardwright/shard"]: s["status"].get("updateRevision", "") for s in seen}
-
-
-def _observed(stateful_set: Object) -> bool:
-    status = stateful_set.get("status") or {}
-    return bool(status.get("observedGeneration") == stateful_set["metadata"]["generation"])
+    """Read the `newest_revisions`."""
+    return newest_revisions(read_objects(api, "StatefulSet", cluster))
 
 
 class _Refusals:
@@ -202,7 +193,7 @@ class PodWait:
 
         def unprocessed() -> str:
             sets = read_objects(self._api, "StatefulSet", self._cluster)
-            return ", ".join(found["metadata"]["name"] for found in sets if not _observed(found))
+            return ", ".join(found["metadata"]["name"] for found in sets if not is_observed(found))
 
         if names := Wait(self._clock, OBSERVED_LIMIT, pause=0.1).still_missing(unprocessed):
             text = f"Kubernetes has not processed the changed StatefulSet {names} for {OBSERVED_LIMIT:.0f} s"
@@ -246,7 +237,7 @@ class PodWait:
         homeless = [name for name in names if f"data-{name}" not in bound]
         said = {}
         for pod in stuck:
-            old = revisions.get(pod.shard, pod.revision) != pod.revision
+            old = pod.is_outdated(revisions)
             if not old and not (all_failed and pod.reason in HOPELESS):
                 continue
             others = [n for n in homeless if n != pod.name and n.rpartition("-")[0] == pod.name.rpartition("-")[0]]

@@ -7,8 +7,8 @@ from collections.abc import Iterable
 from dataclasses import replace
 
 from shardwright.platforms.kubernetes.control.client.api import Api
-from shardwright.platforms.kubernetes.control.rollout.apply_manifests import ObjectChange
 from shardwright.platforms.kubernetes.control.storage.restores import is_closed
+from shardwright.platforms.kubernetes.object_changes import ObjectChange
 from shardwright.server.users import UserLines, with_users
 
 _DATA = "\ndata:\n"

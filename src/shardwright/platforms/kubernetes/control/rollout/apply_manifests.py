@@ -7,89 +7,43 @@ managers are known before anything is written. Objects that would not change are
 from __future__ import annotations
 
 import http.client
-from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import replace
 from typing import Any
 
-from shardwright.errors import PlanError, ShardwrightError, merged
-from shardwright.model.drift import Drift, Fix, Truth
-from shardwright.model.frozen import frozen
+from shardwright.errors import PlanError, ShardwrightError
 from shardwright.model.hazard_kind import HazardKind
-from shardwright.model.option_words import ENVIRONMENT
 from shardwright.platforms.kubernetes.control.client.api import MANAGER, Api, Object, Status
 from shardwright.platforms.kubernetes.control.own_objects import protect_objects
 from shardwright.platforms.kubernetes.control.pods.stale_containers import same_data_note
 from shardwright.platforms.kubernetes.control.storage.volumes import release_set
 from shardwright.platforms.kubernetes.differences import FieldChange, differences
 from shardwright.platforms.kubernetes.manifests import Manifest
+from shardwright.platforms.kubernetes.object_changes import CLAIM, UNPROTECTED, DryRun, ObjectChange, error_of
 from shardwright.platforms.kubernetes.ownership import MANAGED_BY, MARK, labels_of, owner, with_labels_of
 from shardwright.platforms.kubernetes.pruning import PROTECTION, SYNC_OPTIONS, missing_protection, with_first_protection
 from shardwright.ports import Clock
 from shardwright.spec.values.quantity import bytes_of_quantity
 
-CLAIM = "PersistentVolumeClaim"
-_UNPROTECTED = FieldChange("protection from pruning", "off", "on")
 _PROTECTION_FIELDS = frozenset(f".metadata.annotations.{name}" for name in PROTECTION)
 
 
-@frozen
-class ObjectChange:
-    """One object that differs.
-
-    Attributes:
-        manifest: the wanted object.
-        fields: the fields that differ; empty if the object does not exist yet.
-        remade: whether the object must be deleted and created again, because Kubernetes can't change it.
-    """
-
-    manifest: Manifest
-    fields: tuple[FieldChange, ...] = ()
-    remade: bool = False
-
-    @property
-    def renews_template(self) -> bool:
-        """Whether it gives a StatefulSet another template, for the same number of pods."""
-        paths = [field.path for field in self.fields]
-        return "spec.replicas" not in paths and any(path.startswith("spec.template.") for path in paths)
-
-    @property
-    def changes_content(self) -> bool:
-        """Whether it changes more of an existing object than its labels and annotations."""
-        return any(field != _UNPROTECTED and not field.path.startswith("metadata.") for field in self.fields)
-
-    def __str__(self) -> str:
-        if not self.fields:
-            return f"create {self.manifest}"
-        return f"change {self.manifest}: {'; '.join(map(str, self.fields))}"
-
-
-def rows_of(change: ObjectChange) -> Iterator[Drift]:
-    """The change as rows of a drift report."""
-    subject, hint = str(change.manifest), f"shardwright deploy {ENVIRONMENT}  corrects it; find out who changes it"
-    if not change.fields:
-        yield Drift("drift-object", Truth.FILE, subject, "object", "there", "missing", Fix.DEPLOY, hint)
-    for field in change.fields:
-        wanted, found = field.wanted or "nothing", field.found or "nothing"
-        yield Drift("drift-object", Truth.FILE, subject, field.path, wanted, found, Fix.DEPLOY, hint)
+def dry_runs(api: Api, manifests: Iterable[Manifest], allowed: Collection[str]) -> dict[Manifest, DryRun]:
+    """Ask what an apply of each manifest would do. `allowed` are the user's consents. Changes nothing."""
+    force, unique = HazardKind.TAKES_OVER_FIELDS in allowed, dict.fromkeys(manifests)
+    return dict(zip(unique, api.run_parallel(lambda manifest: _dry_run(api, manifest, force), unique), strict=True))
 
 
 def compare(api: Api, manifests: Iterable[Manifest], allowed: Collection[str]) -> tuple[ObjectChange, ...]:
-    """Find what an apply would change. Changes nothing.
-
-    Args:
-        api: the API, with the namespace of the cluster.
-        manifests: all wanted objects.
-        allowed: the hazards that the user allowed by name.
+    """The changes of `dry_runs`.
 
     Raises:
         ShardwrightError: the API server rejects some objects. The error names all of them.
     """
-    force = HazardKind.TAKES_OVER_FIELDS in allowed
-    found = api.run_parallel(lambda manifest: _compared(api, manifest, force), manifests)
-    errors = [one for one in found if isinstance(one, ShardwrightError)]
-    if errors:
-        raise merged(_once(errors), subject="objects")
-    return tuple(one for one in found if isinstance(one, ObjectChange))
+    results = dry_runs(api, manifests, allowed).values()
+    if error := error_of(results):
+        raise error
+    return tuple(result.change for result in results if result.change)
 
 
 def write(api: Api, clock: Clock, changes: Sequence[ObjectChange], allowed: Collection[str]) -> None:
@@ -119,7 +73,7 @@ def _write(api: Api, change: ObjectChange, *, force: bool) -> None:
         found = _apply(api, replace(manifest, text=text), dry=False, force=force)
         if text != manifest.text:  # that value is ours, and must not count as the user's
             found["metadata"].get("annotations", {}).pop(SYNC_OPTIONS, None)
-    elif paths <= {f"metadata.labels.{MARK}", _UNPROTECTED.path}:
+    elif paths <= {f"metadata.labels.{MARK}", UNPROTECTED.path}:
         # After an apply, the data of a Secret would count as new, and pods would restart to read it.
         found = api.get(manifest.kind, manifest.name) or {"metadata": {}}
         if MARK not in labels_of(found):
@@ -142,22 +96,26 @@ def as_applied(api: Api, manifest: Manifest, found: Object | None, *, force: boo
     return _apply(api, _claiming(manifest, _other_size(manifest, found)), dry=True, force=force)
 
 
-def _compared(api: Api, manifest: Manifest, force: bool) -> ObjectChange | ShardwrightError | None:
+def _dry_run(api: Api, manifest: Manifest, force: bool) -> DryRun:
     try:
         found = api.get(manifest.kind, manifest.name)
         _require_ours(manifest, found, api.namespace)
         size = _other_size(manifest, found)
         wanted = as_applied(api, manifest, found, force=force)
     except ShardwrightError as error:
-        return error
+        if error.code == HazardKind.TAKES_OVER_FIELDS and not force:  # a preview shows what the consent would change
+            return replace(_dry_run(api, manifest, True), error=error)
+        return DryRun(error=error)
+    template = wanted["spec"]["template"] if manifest.kind == "StatefulSet" else None
     if found is None:
-        return ObjectChange(manifest)
+        return DryRun(ObjectChange(manifest), template=template)
     fields = differences(found, wanted)
     if missing_protection(wanted):
-        fields = (*fields, _UNPROTECTED)
+        fields = (*fields, UNPROTECTED)
     if size:
         fields = (*fields, FieldChange("size of volumes", size, manifest.volumes))
-    return ObjectChange(with_labels_of(found, manifest), fields, bool(size)) if fields else None
+    change = ObjectChange(with_labels_of(found, manifest), fields, bool(size)) if fields else None
+    return DryRun(change, template=template)
 
 
 def _require_ours(manifest: Manifest, found: Mapping[str, Any] | None, namespace: str) -> None:
@@ -234,8 +192,3 @@ def _apply(api: Api, manifest: Manifest, *, dry: bool, force: bool) -> Object:
             hint = "set kubernetes.storage.size back; or let the StorageClass expand volumes (allowVolumeExpansion)"
             raise PlanError("volume-not-resized", f"{manifest}: {status}", hint=hint) from None
         raise api.error(status) from None
-
-
-def _once(errors: Iterable[ShardwrightError]) -> list[ShardwrightError]:
-    """Keep one error of each kind. A missing right or namespace causes the same error for many objects."""
-    return list({(error.code, error.reason): error for error in errors}.values())

@@ -15,10 +15,10 @@ from shardwright.model.frozen import frozen
 from shardwright.model.progress import Progress
 from shardwright.platforms.kubernetes.control.client.api import Api
 from shardwright.platforms.kubernetes.control.pods.watch_pods import read_pods
-from shardwright.platforms.kubernetes.control.rollout.apply_manifests import ObjectChange
 from shardwright.platforms.kubernetes.control.storage.disk_pods import DiskPods
 from shardwright.platforms.kubernetes.control.storage.volumes import read_claims
 from shardwright.platforms.kubernetes.disk_pod import shard_topology_key
+from shardwright.platforms.kubernetes.object_changes import ObjectChange
 from shardwright.platforms.kubernetes.pod_names import set_of
 from shardwright.ports import Clock
 from shardwright.spec.model import ClusterSpec

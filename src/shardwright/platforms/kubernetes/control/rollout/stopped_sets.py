@@ -7,7 +7,8 @@ never changes, so the pods come back as they were.
 from __future__ import annotations
 
 import json
-from collections.abc import Collection
+from collections.abc import Collection, Iterable, Mapping
+from typing import Any
 
 from shardwright.errors import PlanError
 from shardwright.model.frozen import frozen
@@ -53,13 +54,12 @@ def read_sets(api: Api, cluster: str) -> list[SetState]:
     return [_set_state(found) for found in read_objects(api, "StatefulSet", cluster)]
 
 
-def refuse_stopped(api: Api, cluster: str) -> None:
+def refuse_stopped(cluster: str, sets: Iterable[Mapping[str, Any]]) -> None:
     """Refuse to work on a cluster that somebody has stopped. The reconciler reports this, too, and undoes nothing.
 
     Raises:
         PlanError: ``deployment-stopped``.
     """
-    sets = read_objects(api, "StatefulSet", cluster)
     if any(STOPPED in (found["metadata"].get("annotations") or {}) for found in sets):
         hint = f"shardwright start {ENVIRONMENT}  starts it with the same primaries"
         raise PlanError("deployment-stopped", f"somebody has stopped {cluster}", hint=hint)

@@ -14,11 +14,11 @@ from shardwright.model.seat import Seat
 from shardwright.model.start_state import StartState
 from shardwright.model.takeover import OldFiles
 from shardwright.model.wording import listed
+from shardwright.platforms.kubernetes.coming_restarts import OLD_TEMPLATE, restart_reason
 from shardwright.platforms.kubernetes.control.client.api import Api
 from shardwright.platforms.kubernetes.control.own_objects import read_objects
 from shardwright.platforms.kubernetes.control.pods.look_pods import Places
 from shardwright.platforms.kubernetes.control.pods.watch_pods import PodWait, read_pods, read_revisions
-from shardwright.platforms.kubernetes.control.rollout.coming_restarts import OLD_TEMPLATE, restart_reason
 from shardwright.platforms.kubernetes.manifests import pods_of
 from shardwright.platforms.kubernetes.memory_change import lower_limit, oversized_settings
 from shardwright.platforms.kubernetes.pod_names import declared_seats

@@ -11,14 +11,15 @@ from collections.abc import Mapping, Sequence
 from typing import Any
 from uuid import uuid4
 
-from shardwright.engines import blocked, engine_of, identify_binary
-from shardwright.errors import ApplyError, PlanError
+from shardwright.engines import Version, blocked, engine_of, identify_binary
+from shardwright.errors import ApplyError, PlanError, ShardwrightError
 from shardwright.model.progress import Progress, reporting
 from shardwright.model.report import Finding, Severity
 from shardwright.platforms.kubernetes.control.client.api import Api, Object, Status
+from shardwright.platforms.kubernetes.control.client.port_forward import PodStreams
 from shardwright.platforms.kubernetes.control.pods.trial_sets import START_LIMIT, end_trials, running_trial, watch_trial
-from shardwright.platforms.kubernetes.control.rollout.image_settings import engine_in, rejected_by_version
 from shardwright.platforms.kubernetes.control.rollout.outdated_pods import read_templates
+from shardwright.platforms.kubernetes.image_settings import rejected_by_version
 from shardwright.platforms.kubernetes.manifests import Manifest, pods_of
 from shardwright.platforms.kubernetes.pod_names import set_name
 from shardwright.platforms.kubernetes.pods import HOPELESS, PodState, last_warnings, pod_state, remedy, server_container
@@ -30,6 +31,7 @@ from shardwright.spec.text.yaml_lines import read_yaml
 from shardwright.waiting import Wait
 
 PHASE = "try the image"
+CONNECT_SECONDS, ANSWER_SECONDS = 5.0, 10.0
 PULL_PATIENCE = 45.0
 """Seconds after which a pull that fails ends the trial. The kubelet has tried it three times by then."""
 _SMALL = {"requests": {"cpu": "10m", "memory": "32Mi"}, "limits": {"cpu": "200m", "memory": "64Mi"}}
@@ -136,6 +138,15 @@ def _judge(api: Api, spec: ClusterSpec, pod: PodState, result: str) -> None:
         raise PlanError(reason.code, f"{pod.name} can't get the image {image}: {reason.reason}", hint=reason.way)
     if errors := rejected_by_version(spec, new[1]):
         raise errors[0]
+
+
+def engine_in(api: Api, pod: str, server: str) -> tuple[str, Version] | None:
+    """Product and version of the program `server` in a pod; None if the pod can't be asked."""
+    try:
+        output = PodStreams(api).script(pod, f"{server} --version", CONNECT_SECONDS, ANSWER_SECONDS)
+        return identify_binary("\n".join(output))
+    except (OSError, ShardwrightError):
+        return None
 
 
 def _unusable(why: str, hint: str) -> ApplyError:

@@ -10,7 +10,7 @@ from shardwright.model.progress import Progress, reporting
 from shardwright.model.report import Finding, Severity
 from shardwright.platforms.kubernetes.control.client.api import Api, Status
 from shardwright.platforms.kubernetes.control.pods.trial_sets import START_LIMIT, end_trials, running_trial, watch_trial
-from shardwright.platforms.kubernetes.control.rollout.apply_manifests import ObjectChange
+from shardwright.platforms.kubernetes.object_changes import ObjectChange
 from shardwright.platforms.kubernetes.trial_pod import LOADED, trial_name, trial_result, trial_set
 from shardwright.platforms.module_trial import HINT
 from shardwright.ports import Clock

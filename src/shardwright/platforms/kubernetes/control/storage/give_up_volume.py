@@ -7,9 +7,10 @@ after a kill in between, the claim is terminating, and the same call finishes th
 from __future__ import annotations
 
 from shardwright.errors import ApplyError
-from shardwright.platforms.kubernetes.control.client.api import Api, Object
+from shardwright.platforms.kubernetes.control.client.api import Api
 from shardwright.platforms.kubernetes.control.pods.watch_pods import read_pods
 from shardwright.platforms.kubernetes.manifests import pods_of
+from shardwright.platforms.kubernetes.pods import Object
 from shardwright.ports import Clock
 from shardwright.spec.model import ClusterSpec
 from shardwright.waiting import Wait

@@ -8,12 +8,10 @@ from __future__ import annotations
 import re
 from base64 import b64decode
 
-from shardwright.errors import PlanError
-from shardwright.model.option_words import ENVIRONMENT
 from shardwright.platforms.kubernetes.control.client.api import Api, Object
 from shardwright.platforms.kubernetes.control.storage.volumes import read_claims
 from shardwright.platforms.kubernetes.pod_names import declared_seats
-from shardwright.server.restore_access import PREFIX, is_restoring
+from shardwright.server.restore_access import PREFIX
 from shardwright.spec.model import ClusterSpec
 
 RESTORED = "shardwright/restored"
@@ -46,14 +44,3 @@ def is_closed(api: Api, cluster: str) -> bool:
     fields = (api.get("Secret", cluster) or {}).get("data") or {}
     text = b64decode(fields.get("server.conf", "")).decode("utf-8", "replace")
     return bool(re.search(rf"^requirepass {PREFIX}[0-9a-f]{{64}}$", text, re.MULTILINE))
-
-
-def refuse_half_restored(api: Api, spec: ClusterSpec) -> None:
-    """Keep an ordinary deploy from letting clients in.
-
-    Raises:
-        PlanError: ``restore-unfinished``.
-    """
-    if not is_restoring(spec.security) and is_closed(api, spec.name):
-        hint = f"run the same rebuild again, which continues: shardwright restore {ENVIRONMENT} --from DIRECTORY"
-        raise PlanError("restore-unfinished", f"{spec.name} keeps clients out: a restore has not ended", hint=hint)

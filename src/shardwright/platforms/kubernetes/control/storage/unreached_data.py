@@ -8,16 +8,8 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping
 
 from shardwright.errors import PlanError
-from shardwright.platforms.kubernetes.control.client.api import Object
 from shardwright.platforms.kubernetes.control.pods.watch_pods import PodWait
-from shardwright.platforms.kubernetes.control.storage.volumes import used_claims
-from shardwright.platforms.kubernetes.pod_names import set_name
 from shardwright.platforms.kubernetes.pods import PodState
-
-
-def pods_with_data(cluster: str, claims: Mapping[str, Object]) -> list[str]:
-    """The names of the pods whose claims may hold data, whether or not these pods exist."""
-    return sorted(f"{set_name(cluster, shard)}-{ordinal}" for shard, ordinal in used_claims(claims))
 
 
 def silent_pods(names: Iterable[str], pods: Mapping[str, PodState]) -> list[str]:

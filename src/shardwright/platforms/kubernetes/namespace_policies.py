@@ -1,18 +1,18 @@
-"""`NamespacePolicies`: the NetworkPolicies of the namespace, and what they mean for those of the cluster."""
+"""`NamespacePolicies`: the NetworkPolicies of the namespace, and what they mean for those of the cluster. Pure."""
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from dataclasses import replace
 
 from shardwright.model.drift import Drift, Fix, Truth
 from shardwright.model.frozen import frozen
 from shardwright.model.option_words import ENVIRONMENT
 from shardwright.model.report import Finding
-from shardwright.platforms.kubernetes.control.client.api import Api, if_allowed
 from shardwright.platforms.kubernetes.manifests import pod_labels, pods_of
 from shardwright.platforms.kubernetes.network_policy import egress_policy, fitted, isolating, unnamed_clients
 from shardwright.platforms.kubernetes.ownership import owner
+from shardwright.platforms.kubernetes.pods import Object
 from shardwright.spec.model import ClusterSpec
 
 KIND = "NetworkPolicy"
@@ -32,15 +32,6 @@ class NamespacePolicies:
     surplus: tuple[str, ...] = ()
     findings: tuple[Finding, ...] = ()
 
-    @property
-    def deletions(self) -> tuple[str, ...]:
-        """What `delete_surplus` does, as text."""
-        return tuple(f"delete {KIND} {name}" for name in self.surplus)
-
-    def delete_surplus(self, api: Api) -> list[str]:
-        """Delete the surplus policies. Returns the changes as text."""
-        return [text for name, text in zip(self.surplus, self.deletions, strict=True) if api.delete(KIND, name)]
-
     def drift(self) -> Iterator[Drift]:
         """A row for each surplus policy."""
         hint = f"shardwright deploy {ENVIRONMENT}  deletes it"
@@ -48,14 +39,9 @@ class NamespacePolicies:
             yield Drift("drift-object", Truth.FILE, f"{KIND} {name}", "object", "nothing", "there", Fix.DEPLOY, hint)
 
 
-def read_policies(api: Api, spec: ClusterSpec) -> NamespacePolicies:
-    """Read the policies of the namespace. A user who only looks at the cluster may lack the right; a deploy needs it.
-
-    Raises:
-        ShardwrightError: the API server rejects the request.
-    """
+def fitted_policies(spec: ClusterSpec, policies: Sequence[Object]) -> NamespacePolicies:
+    """Fit the cluster's policies to all `policies` of the namespace."""
     kube, names = pods_of(spec), (spec.name, egress_policy(spec.name))
-    policies = if_allowed(lambda: api.objects(KIND)) or []
     own = {one["metadata"]["name"]: one for one in policies if owner(KIND, one) == spec.name}
     if kube.network is None:
         return NamespacePolicies(spec, tuple(name for name in names if name in own))

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import re
 
-from shardwright.platforms.kubernetes.control.rollout.apply_manifests import CLAIM, ObjectChange
+from shardwright.platforms.kubernetes.object_changes import CLAIM, ObjectChange
 from shardwright.platforms.kubernetes.pods import HOPELESS, SLOW
 
 _OF_THE_SERVER = ("CrashLoopBackOff", "OOMKilled")

@@ -2,53 +2,33 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
+from collections.abc import Collection, Iterable, Iterator, Mapping
 
 from shardwright.errors import PlanError
 from shardwright.model.option_words import ENVIRONMENT
 from shardwright.model.report import Finding, Report, Severity
-from shardwright.platforms.kubernetes.control.client.api import Api, if_allowed
-from shardwright.platforms.kubernetes.control.pods.watch_pods import read_revisions
-from shardwright.platforms.kubernetes.control.rollout.apply_manifests import as_applied
-from shardwright.platforms.kubernetes.control.rollout.coming_restarts import OLD_TEMPLATE, restart_reason
-from shardwright.platforms.kubernetes.manifests import Manifest, pods_of
+from shardwright.platforms.kubernetes.coming_restarts import OLD_TEMPLATE, restart_reason
+from shardwright.platforms.kubernetes.manifests import pods_of
 from shardwright.platforms.kubernetes.memory_change import lower_limit, maxmemory_of, oversized_settings, saves
-from shardwright.platforms.kubernetes.pods import PodState, memory_limit, server_container
+from shardwright.platforms.kubernetes.pods import Object, PodState, memory_limit, server_container
 from shardwright.server.fork_memory import Limit, MemoryRoom, fork_findings, members
 from shardwright.spec.memory_room import fitting_maxmemory, most
 from shardwright.spec.model import ClusterSpec
 from shardwright.spec.values.quantity import bytes_of_quantity
 
 
-def refuse_low_default(api: Api, spec: ClusterSpec, stateful_set: Manifest) -> None:
-    """Refuse a default limit of the namespace that is too low for new pods. Without the right to read it, does nothing.
+def refuse_low_default(spec: ClusterSpec, limit_ranges: Iterable[Object], template: Object) -> None:
+    """Refuse a default limit of the namespace that is too low for new pods of this template.
 
     Raises:
         PlanError: ``pod-memory-low``.
     """
-    ranges = () if pods_of(spec).memory else if_allowed(lambda: api.objects("LimitRange")) or ()
-    for found in ranges:
+    for found in limit_ranges:
         defaults = (one.get("default") or {} for one in found["spec"]["limits"] if one["type"] == "Container")
         limit = next((bytes_of_quantity(one["memory"]) for one in defaults if "memory" in one), 0)
-        if not _too_low(spec, limit):
-            continue
-        applied = as_applied(api, stateful_set, api.get("StatefulSet", stateful_set.name), force=True)
-        if not memory_limit(server_container(applied["spec"]["template"])):  # a patch may set one
+        if _too_low(spec, limit) and not memory_limit(server_container(template)):  # a patch may set one
             text = _shortage(spec, f"LimitRange {found['metadata']['name']} gives each server", limit)
             raise PlanError("pod-memory-low", text, hint=_remedy(spec, limit))
-
-
-def refuse_low_limits(
-    spec: ClusterSpec, pods: Collection[PodState], get_revisions: Callable[[], Mapping[str, str]]
-) -> None:
-    """Refuse a `maxmemory` that does not fit these pods. Leaves out pods of old templates, because a deploy replaces them.
-
-    Raises:
-        PlanError: ``pod-memory-low``.
-    """
-    small = [pod for pod in pods if _too_low(spec, pod.memory) and not pod.leaving]
-    revisions = get_revisions() if small else {}
-    require_room(spec, [pod for pod in small if revisions.get(pod.shard) == pod.revision])
 
 
 def require_room(spec: ClusterSpec, pods: Iterable[PodState]) -> None:
@@ -64,11 +44,10 @@ def require_room(spec: ClusterSpec, pods: Iterable[PodState]) -> None:
 
 
 def resized_pods(
-    api: Api, spec: ClusterSpec, pods: Iterable[PodState], coming: Mapping[str, str]
+    spec: ClusterSpec, pods: Iterable[PodState], revisions: Mapping[str, str], coming: Mapping[str, str]
 ) -> tuple[PodState, ...]:
     """The pods that a deploy replaces, and whose limit matters until then. `coming`: see `coming_restarts`."""
     differing = [pod for pod in pods if oversized_settings(spec, pod) or lower_limit(spec, pod)]
-    revisions = read_revisions(api, spec.name) if differing else {}
     return tuple(pod for pod in differing if restart_reason(pod, revisions, coming) == OLD_TEMPLATE)
 
 

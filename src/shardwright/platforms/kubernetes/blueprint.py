@@ -1,0 +1,128 @@
+"""`Blueprint`: the objects that a cluster in pods needs, given those that it has. Pure.
+
+A deploy does not write the final objects at once. Surplus pods stay until they are emptied, and `appendonly` keeps its
+value until the servers are switched live.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Mapping, Sequence
+from dataclasses import replace
+
+from shardwright.model.certificates import Certificates
+from shardwright.model.frozen import frozen
+from shardwright.model.process import Process
+from shardwright.platforms.guard_header import NewerGuard
+from shardwright.platforms.kubernetes.deployed_guard import GUARD, with_newer_guard
+from shardwright.platforms.kubernetes.manifests import Manifest, manifests, public_configuration, wanted_members
+from shardwright.platforms.kubernetes.namespace_policies import NamespacePolicies, fitted_policies
+from shardwright.platforms.kubernetes.ownership import SHARD
+from shardwright.platforms.kubernetes.pending_files import PendingFiles
+from shardwright.platforms.kubernetes.pod_names import pod_names, set_name
+from shardwright.platforms.kubernetes.pods import server_container
+from shardwright.platforms.kubernetes.snapshot import Snapshot
+from shardwright.platforms.kubernetes.volumes import adopting_pods, changed_claims, used_claims, with_volume_consent
+from shardwright.server.appendonly import appendonly_of
+from shardwright.spec.model import ClusterSpec
+
+
+@frozen
+class Blueprint:
+    """Every manifest that a run compares or writes comes from here.
+
+    Attributes:
+        spec: the `cluster.yml`.
+        processes: the processes of one pod, the server first.
+        certificates: those of the pods; None without TLS.
+        policies: what follows from the NetworkPolicies of others.
+        members: the number of pods for each shard, with the surplus ones that may have data.
+        appendonly: its present value, if the servers have to be switched; else empty.
+        leaves_volume: see `manifests`.
+        deployed_guard: the guard that stays if it is newer than ours.
+        awaited: the pods that must run before the servers are changed.
+        adopting: those that may take over the data of others.
+        first: the objects that a deploy writes first.
+        final: the objects as a finished deploy leaves them.
+        newer_guard: how `deployed_guard` differs from ours, if it is newer.
+    """
+
+    spec: ClusterSpec
+    processes: Sequence[Process]
+    certificates: Certificates | None
+    policies: NamespacePolicies
+    members: Mapping[str, int]
+    appendonly: str
+    leaves_volume: bool
+    deployed_guard: str
+    awaited: Sequence[str]
+    adopting: Sequence[str]
+    first: tuple[Manifest, ...] = ()
+    final: tuple[Manifest, ...] = ()
+    newer_guard: NewerGuard | None = None
+
+    def config_map(self, pending: PendingFiles | None, *, final: bool = False) -> Manifest:
+        """The ConfigMap without the `pending` settings: while the servers change, or the `final` one."""
+        objects, _ = self._objects(pending, final=final)
+        return next(one for one in objects if one.kind == "ConfigMap")
+
+    def _objects(self, pending: PendingFiles | None, *, final: bool) -> tuple[tuple[Manifest, ...], NewerGuard | None]:
+        has_user_secret = self.spec.tls is not None and self.spec.tls.secret
+        objects = manifests(
+            self.policies.spec,
+            self.processes,
+            wanted_members(self.spec) if final else self.members,
+            appendonly="" if final else self.appendonly,
+            certificates=None if has_user_secret else self.certificates,
+            leaves_volume=self.leaves_volume,
+            pending=pending,
+        )
+        return with_newer_guard(objects, self.deployed_guard)
+
+
+def blueprint_of(
+    spec: ClusterSpec,
+    processes: Sequence[Process],
+    certificates: Certificates | None,
+    snapshot: Snapshot,
+    allowed: Collection[str],
+    *,
+    keeps_newer_guard: bool,
+) -> Blueprint:
+    """Render the objects. Raises the errors of `manifests`."""
+    members, appendonly = _members(spec, snapshot), appendonly_of(snapshot.configuration)
+    is_removed = all(pod.leaving for pod in snapshot.pods.values())  # then nothing else has the data of surplus pods
+    awaited = pod_names(spec.name, members if is_removed else wanted_members(spec))
+    # StatefulSets of 0.4.0 and earlier keep their directory until a patch sets it: an upgrade alone restarts no server.
+    directories = [server_container(one["spec"]["template"]).get("workingDir") for one in snapshot.sets.values()]
+    blueprint = Blueprint(
+        spec,
+        processes,
+        certificates,
+        fitted_policies(spec, snapshot.policies),
+        members,
+        "" if appendonly == appendonly_of(public_configuration(spec, processes)) else appendonly,
+        leaves_volume=not directories or "/" in directories,
+        deployed_guard=snapshot.files.get(GUARD, "") if keeps_newer_guard else "",
+        awaited=awaited,
+        adopting=adopting_pods(awaited, snapshot.pods, allowed),
+    )
+    final, newer_guard = blueprint._objects(None, final=True)
+    first = final
+    if members != wanted_members(spec) or blueprint.appendonly:
+        first, _ = blueprint._objects(None, final=False)
+    claims = tuple(changed_claims(spec, snapshot.claims))
+    first = tuple(with_volume_consent(first, blueprint.adopting))
+    return replace(blueprint, first=claims + first, final=claims + final, newer_guard=newer_guard)
+
+
+def _members(spec: ClusterSpec, snapshot: Snapshot) -> dict[str, int]:
+    members, with_sets = wanted_members(spec), set()
+    for name, stateful_set in snapshot.sets.items():
+        shard = stateful_set["metadata"]["labels"][SHARD]
+        if name == set_name(spec.name, shard):
+            members[shard] = max(stateful_set["spec"]["replicas"], members.get(shard, 0))
+            with_sets.add(shard)
+    for shard, ordinal in used_claims(snapshot.claims):
+        if shard not in with_sets:  # the cluster was removed, or a run ended while it replaced the StatefulSet
+            members[shard] = max(ordinal + 1, members.get(shard, 0))
+    return members

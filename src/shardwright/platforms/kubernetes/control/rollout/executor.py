@@ -1,0 +1,189 @@
+"""`RolloutRun`: carries out a `Rollout`. Its methods stand in the order in which a deploy calls them."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Collection, Iterable, Sequence
+from dataclasses import dataclass, field, replace
+
+from shardwright.model.report import Finding, Report
+from shardwright.platforms.kubernetes.control.failures.lost_nodes import fence
+from shardwright.platforms.kubernetes.control.network.outer_services import surplus_services
+from shardwright.platforms.kubernetes.control.own_objects import read_objects
+from shardwright.platforms.kubernetes.control.pods.stale_containers import delete_unused_scripts
+from shardwright.platforms.kubernetes.control.pods.watch_pods import FirstStarts, read_pods, read_revisions
+from shardwright.platforms.kubernetes.control.rollout.apply_manifests import compare
+from shardwright.platforms.kubernetes.control.rollout.object_writer import ObjectWriter
+from shardwright.platforms.kubernetes.control.rollout.start_pods import PodStart
+from shardwright.platforms.kubernetes.control.rollout.try_images import try_images
+from shardwright.platforms.kubernetes.control.rollout.try_modules import try_modules
+from shardwright.platforms.kubernetes.control.storage.disk_pods import end_disk_pods
+from shardwright.platforms.kubernetes.control.storage.eviction_note import drop_eviction_notes
+from shardwright.platforms.kubernetes.control.storage.volumes import label_unused, mark_claims, read_claims
+from shardwright.platforms.kubernetes.manifests import pods_of, server_files
+from shardwright.platforms.kubernetes.object_changes import ObjectChange
+from shardwright.platforms.kubernetes.pending_files import PendingFiles
+from shardwright.platforms.kubernetes.plan import Rollout
+from shardwright.platforms.kubernetes.pod_memory import resized_pods
+from shardwright.platforms.kubernetes.pod_names import declared_names, pod_names
+from shardwright.platforms.kubernetes.volumes import with_volume_consent
+from shardwright.waiting import Wait
+
+DELETION_LIMIT = 30.0
+"""Seconds for the controllers to mark the pods of a scaled or deleted StatefulSet as deleted."""
+
+
+@dataclass
+class RolloutRun:
+    """How far one rollout has come. Each method raises `ShardwrightError` if the API server rejects a request.
+
+    Attributes:
+        rollout: the plan.
+        writer: writes its objects.
+        pods: starts its pods.
+        is_written: whether `start` has ended, so that the plan's snapshot is out of date.
+        untried: warnings about trials that could not run.
+        first_starts: follows the new pods.
+    """
+
+    rollout: Rollout
+    writer: ObjectWriter
+    pods: PodStart
+    is_written: bool = False
+    untried: list[Finding] = field(default_factory=list)
+    first_starts: FirstStarts | None = None
+    _pending: PendingFiles | None = None
+    _unwritten: Sequence[ObjectChange] = ()
+
+    def start(
+        self,
+        maxmemories: Collection[int],
+        prepare_nodes: Callable[[], Iterable[str]],
+        before_start: Callable[[], object],
+    ) -> None:
+        """Update the nodes and the objects, and wait for the pods.
+
+        Args:
+            maxmemories: see `Rollout.pending_files`.
+            prepare_nodes: returns its changes as text.
+            before_start: is called when the nodes can mount volumes, and before the objects are written.
+        """
+        rollout, snapshot, writer = self.rollout, self.rollout.snapshot, self.writer
+        api, clock, spec = writer.api, writer.clock, writer.spec
+        try:
+            if snapshot.claims:
+                end_disk_pods(api, clock, spec.name)
+            writer.note(fence(api, snapshot.lost))
+            writer.note(prepare_nodes())
+            self.untried += try_images(api, clock, spec, rollout.blueprint.first, snapshot.pods, writer.progress)
+            self.untried += try_modules(api, clock, spec, rollout.changes, writer.progress)
+            self._pending = rollout.pending_files(maxmemories)
+            self._unwritten = self._first_changes()
+            before_start()
+            self._write_and_wait(self._unwritten)
+        finally:
+            self.is_written, self._unwritten = True, ()
+
+    def _first_changes(self) -> list[ObjectChange]:
+        """Those of the plan, with a ConfigMap that has no pending settings."""
+        blueprint = self.rollout.blueprint
+        changes: list[ObjectChange] = []
+        for change in self.rollout.changes:
+            if change.manifest.kind == "ConfigMap" and self._pending is not None:
+                config_map = with_volume_consent([blueprint.config_map(self._pending)], blueprint.adopting)
+                changes += compare(self.writer.api, config_map, self.writer.allowed)
+            elif change not in self.rollout.postponed:
+                changes.append(change)
+        return changes
+
+    def write_templates(self) -> None:
+        """Call this in `before_start`, before pods are deleted. The old template may be the reason why they are down.
+
+        That starts no server: StatefulSets that are new, or get more pods, wait for the other objects.
+        """
+        if templates := [change for change in self._unwritten if change.renews_template]:
+            self.writer.apply(templates)
+            self._unwritten = [change for change in self._unwritten if not change.renews_template]
+            self.pods.wait.until_observed()
+
+    def _write_and_wait(self, changes: Sequence[ObjectChange]) -> None:
+        blueprint, snapshot, writer = self.rollout.blueprint, self.rollout.snapshot, self.writer
+        writer.note(label_unused(writer.api, snapshot.claims, declared_names(writer.spec), add=False))
+        writer.apply(changes)
+        drop_eviction_notes(writer.api, snapshot.claims)
+        for name in blueprint.policies.surplus:
+            writer.delete("NetworkPolicy", name)
+        try:
+            self.first_starts = self.pods.start(self.rollout)
+        finally:
+            mark_claims(writer.api, writer.spec)
+            if blueprint.adopting:  # their consent ends with this start
+                writer.update([blueprint.config_map(self._pending)])
+        if snapshot.pods:  # an earlier run may have ended right after it wrote the configuration
+            writer.note(f"refresh the files of Pod {name}" for name in writer.refresh_files())
+
+    def before_restart(self, pods: Collection[str]) -> None:
+        """Give these pods the pending settings, in files of their own."""
+        if self._pending is not None:
+            self._advance(replace(self._pending, restarting=self._pending.restarting.union(pods)))
+
+    def save_settings(self, names: Collection[str] | None) -> None:
+        """Write the pending settings with these names, or all, into the ConfigMap."""
+        pending = self._pending
+        if pending is None:
+            return
+        if pending.taken is not None:
+            pending = replace(pending, taken=None if names is None else pending.taken.union(names))
+        if pending.held and not self._has_resized_pods():
+            pending = replace(pending, held=frozenset())
+        self._advance(pending)
+
+    def _has_resized_pods(self) -> bool:
+        api, spec = self.writer.api, self.writer.spec
+        pods = read_pods(api, spec.name)
+        members = [pods[name] for name in self.writer.skips.living(declared_names(spec)) if name in pods]
+        return bool(resized_pods(spec, members, read_revisions(api, spec.name), {}))
+
+    def _advance(self, pending: PendingFiles) -> None:
+        blueprint = self.rollout.blueprint
+        old_files = server_files(blueprint.spec, blueprint.processes, blueprint.appendonly, self._pending)
+        self._pending = pending
+        if server_files(blueprint.spec, blueprint.processes, blueprint.appendonly, pending) != old_files:
+            self.writer.update([blueprint.config_map(pending)])
+
+    def end_surplus(self, emptied: Collection[str]) -> None:
+        """End the surplus pods before the proof, if these are all of them. Otherwise one may still have data."""
+        api, spec = self.writer.api, self.writer.spec
+        members = pod_names(spec.name, self.rollout.blueprint.members)
+        if not self.is_written or not {*members}.issubset((*declared_names(spec), *emptied)):
+            return
+        self._scale_down()
+        # Until a pod is marked as deleted, its kubelet would start its server again.
+        for _ in Wait(self.writer.clock, DELETION_LIMIT, pause=0.1):
+            if all(pod.leaving for name, pod in read_pods(api, spec.name).items() if name in emptied):
+                return
+
+    def finish(self, report: Report) -> None:
+        """After the proof: write the final objects, and delete the surplus ones. Volumes stay."""
+        blueprint, writer = self.rollout.blueprint, self.writer
+        if blueprint.appendonly or pods_of(writer.spec).expose:  # this also drops the addresses of surplus pods
+            held = self._pending if self._pending is not None and self._pending.held else None
+            writer.update([blueprint.config_map(held, final=True)])
+        # A surplus pod is still a member, so it may have data. While members are down, no run empties one.
+        if not writer.skips.names() and not any(finding.code == "spare-in-cluster" for finding in report.findings):
+            self._scale_down()
+            writer.note(delete_unused_scripts(writer.api, writer.spec))
+            self._delete_surplus("Service")
+        if self.rollout.postponed and not surplus_services(writer.api, writer.spec):
+            writer.apply(self.rollout.postponed)
+
+    def _scale_down(self) -> None:
+        blueprint, api, spec = self.rollout.blueprint, self.writer.api, self.writer.spec
+        self.writer.update(one for one in blueprint.final if one.kind == "StatefulSet" and one not in blueprint.first)
+        self.writer.note(label_unused(api, read_claims(api, spec), declared_names(spec), add=True))
+        self._delete_surplus("StatefulSet")
+
+    def _delete_surplus(self, kind: str) -> None:
+        wanted = {one.name for one in self.rollout.blueprint.final if one.kind == kind}
+        for found in read_objects(self.writer.api, kind, self.writer.spec.name):
+            if found["metadata"]["name"] not in wanted:
+                self.writer.delete(kind, found["metadata"]["name"])

@@ -1,0 +1,78 @@
+"""`ObjectChange` and `DryRun`: what an apply would do to one object. Pure."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator
+
+from shardwright.errors import ShardwrightError, merged
+from shardwright.model.drift import Drift, Fix, Truth
+from shardwright.model.frozen import frozen
+from shardwright.model.option_words import ENVIRONMENT
+from shardwright.platforms.kubernetes.differences import FieldChange
+from shardwright.platforms.kubernetes.manifests import Manifest
+from shardwright.platforms.kubernetes.pods import Object
+
+CLAIM = "PersistentVolumeClaim"
+UNPROTECTED = FieldChange("protection from pruning", "off", "on")
+
+
+@frozen
+class ObjectChange:
+    """One object that differs.
+
+    Attributes:
+        manifest: the wanted object.
+        fields: the fields that differ; empty if the object does not exist yet.
+        remade: whether the object must be deleted and created again, because Kubernetes can't change it.
+    """
+
+    manifest: Manifest
+    fields: tuple[FieldChange, ...] = ()
+    remade: bool = False
+
+    @property
+    def renews_template(self) -> bool:
+        """Whether it gives a StatefulSet another template, for the same number of pods."""
+        paths = [field.path for field in self.fields]
+        return "spec.replicas" not in paths and any(path.startswith("spec.template.") for path in paths)
+
+    @property
+    def changes_content(self) -> bool:
+        """Whether it changes more of an existing object than its labels and annotations."""
+        return any(field != UNPROTECTED and not field.path.startswith("metadata.") for field in self.fields)
+
+    def __str__(self) -> str:
+        if not self.fields:
+            return f"create {self.manifest}"
+        return f"change {self.manifest}: {'; '.join(map(str, self.fields))}"
+
+
+@frozen
+class DryRun:
+    """The API server's answer to one manifest.
+
+    Attributes:
+        change: None if nothing differs, or if the object is rejected. Fields of others count as taken over.
+        error: why the object can't be written.
+        template: for a StatefulSet, the template that it would have, with defaults and the changes of webhooks.
+    """
+
+    change: ObjectChange | None = None
+    error: ShardwrightError | None = None
+    template: Object | None = None
+
+
+def error_of(results: Iterable[DryRun]) -> ShardwrightError | None:
+    """One error for all, with one part of each kind. A missing right or namespace causes the same for many objects."""
+    errors = {(one.error.code, one.error.reason): one.error for one in results if one.error is not None}
+    return merged(errors.values(), subject="objects") if errors else None
+
+
+def rows_of(change: ObjectChange) -> Iterator[Drift]:
+    """The change as rows of a drift report."""
+    subject, hint = str(change.manifest), f"shardwright deploy {ENVIRONMENT}  corrects it; find out who changes it"
+    if not change.fields:
+        yield Drift("drift-object", Truth.FILE, subject, "object", "there", "missing", Fix.DEPLOY, hint)
+    for field in change.fields:
+        wanted, found = field.wanted or "nothing", field.found or "nothing"
+        yield Drift("drift-object", Truth.FILE, subject, field.path, wanted, found, Fix.DEPLOY, hint)

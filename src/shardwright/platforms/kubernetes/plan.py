@@ -1,0 +1,272 @@
+"""`plan_rollout`: what a deploy does to the objects and pods of a cluster, or why it refuses. Pure.
+
+Previews and runs use the same `Rollout`. It is complete also if it has refusals, because these must stop no repair.
+It says which pods need a restart; the mode decides when.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Mapping, Sequence
+from dataclasses import replace
+
+from shardwright.errors import PlanError, ShardwrightError
+from shardwright.model.consent import missing_consent
+from shardwright.model.frozen import frozen
+from shardwright.model.refusals import collected
+from shardwright.model.report import Finding
+from shardwright.platforms.kubernetes.blueprint import Blueprint
+from shardwright.platforms.kubernetes.coming_restarts import coming_restarts, restart_reason
+from shardwright.platforms.kubernetes.deployed_guard import way_back
+from shardwright.platforms.kubernetes.expose import KEY, refuse_old_engine, refuse_redirection
+from shardwright.platforms.kubernetes.image_change import refuse_image_change
+from shardwright.platforms.kubernetes.image_settings import rejected_by_version, with_new_settings
+from shardwright.platforms.kubernetes.lost_members import missing_fence
+from shardwright.platforms.kubernetes.manifests import pods_of, public_configuration, server_files
+from shardwright.platforms.kubernetes.memory_change import fitted_to_limits
+from shardwright.platforms.kubernetes.object_changes import ObjectChange, error_of
+from shardwright.platforms.kubernetes.pending_files import PendingFiles
+from shardwright.platforms.kubernetes.pod_memory import refuse_low_default, require_room, resized_pods
+from shardwright.platforms.kubernetes.pod_names import declared_names, pod_names, set_of
+from shardwright.platforms.kubernetes.pods import PodState
+from shardwright.platforms.kubernetes.refused_changes import (
+    refuse_half_restored,
+    refuse_other_ca,
+    refuse_other_encryption,
+    refuse_port_change,
+)
+from shardwright.platforms.kubernetes.repairs import Repairs, plan_repairs
+from shardwright.platforms.kubernetes.snapshot import Snapshot
+from shardwright.platforms.kubernetes.standalone import pods_without_sentinel, refuse_shrinking, require_restart_consent
+from shardwright.platforms.kubernetes.terminating_claims import replacement_hazards
+from shardwright.platforms.kubernetes.volumes import (
+    check_class,
+    file_before_removal,
+    pods_with_data,
+    refuse_other_mode,
+    refuse_other_storage,
+    refuse_second_cluster,
+)
+from shardwright.server.config_lines import values_of
+from shardwright.server.restore_access import is_restoring
+
+
+@frozen
+class Rollout:
+    """The plan of a deploy, up to the point where all pods run.
+
+    Attributes:
+        blueprint: what is wanted.
+        snapshot: what was found.
+        changes: the writes, in their order.
+        postponed: those of them that wait until the surplus outer Services are gone.
+        restarts: why pods need a restart after the writes, by name: see `coming_restarts`.
+        resized: see `resized_pods`.
+        without_sentinel: the pod that restarts right after the writes, to get its Sentinel.
+        new: the pods that start for the first time.
+        all_run: whether all other pods are Ready on working nodes, except those that are skipped.
+        surplus: the pods that start only to be emptied. The deploy goes on without those that can't run.
+        refusals: all reasons against the deploy.
+        findings: warnings for its report.
+        repairs: what may be done although the deploy is refused, or has failed.
+    """
+
+    blueprint: Blueprint
+    snapshot: Snapshot
+    changes: Sequence[ObjectChange]
+    postponed: Sequence[ObjectChange]
+    restarts: Mapping[str, str]
+    resized: Sequence[PodState]
+    without_sentinel: Sequence[PodState]
+    new: Sequence[str]
+    all_run: bool
+    surplus: Sequence[str]
+    refusals: Sequence[ShardwrightError]
+    findings: Sequence[Finding]
+    repairs: Repairs
+
+    @property
+    def absent_surplus(self) -> list[str]:
+        """The surplus pods that have to start before the servers can be asked for a plan."""
+        pods = self.snapshot.pods
+        return [name for name in self.surplus if name not in pods or pods[name].leaving]
+
+    @property
+    def rewrites_servers(self) -> bool:
+        """Whether servers get another configuration. The list of their modules is in the template of their pods."""
+        kinds = {"ConfigMap", "Secret", "StatefulSet"} if self.blueprint.spec.modules else {"ConfigMap", "Secret"}
+        return any(change.manifest.kind in kinds for change in self.snapshot.changes(self.blueprint.final))
+
+    def awaiting_image(self) -> set[str]:
+        """The running pods whose StatefulSet gets another image."""
+        pods, image = self.snapshot.pods, pods_of(self.blueprint.spec).image
+        sets = [change for change in self.changes if change.manifest.kind == "StatefulSet"]
+        paths = [field.path for change in sets for field in change.fields]
+        created = {change.manifest.name for change in sets if not change.fields}
+        has_orphans = any(set_of(name) in created for name in pods)
+        if not has_orphans and not any(path.startswith("spec.template.spec.containers") for path in paths):
+            return set()
+        return {name for name, pod in pods.items() if pod.answers and not pod.has_image(image)}
+
+    def lines(self) -> list[str]:
+        """What a preview shows of the objects."""
+        blueprint, snapshot = self.blueprint, self.snapshot
+        lines = [*map(str, snapshot.changes(blueprint.final))]
+        lines += [f"delete Service {name}" for name in snapshot.surplus_services]
+        if not self.refusals:
+            final = {*map(str, blueprint.final)}
+            lines += [str(change) for change in self.changes if str(change.manifest) not in final]
+            surplus = [
+                one for one in blueprint.first if one.kind in ("StatefulSet", "Service") and str(one) not in final
+            ]
+            lines += [f"delete {one} when it holds no data" for one in surplus]
+            lines += self._unplanned_restarts()
+        return [*lines, *(f"delete NetworkPolicy {name}" for name in blueprint.policies.surplus)]
+
+    def _unplanned_restarts(self) -> list[str]:
+        """The restarts that no plan of the servers shows, because there is none until the missing pods run."""
+        pods, names, lines = self.snapshot.pods, declared_names(self.blueprint.spec), []
+        if not self.absent_surplus and pods.keys() >= {*names}:
+            return []
+        for pod in (pods[name] for name in names if name in pods):
+            if not pod.leaving and (reason := restart_reason(pod, self.snapshot.revisions, self.restarts)):
+                lines.append(f"restart Pod {pod.name}: {reason}")
+        return lines
+
+    def pending_files(self, maxmemories: Collection[int]) -> PendingFiles | None:
+        """The settings that stay out of the ConfigMap at first; None if none do. `maxmemories` are the live ones."""
+        blueprint, pods, claims = self.blueprint, self.snapshot.pods, self.snapshot.claims
+        spec, processes = blueprint.spec, blueprint.processes
+        if is_restoring(spec.security):  # a rebuild has checked its backup against the new settings
+            return None
+        before = self.snapshot.configuration or file_before_removal(
+            claims,
+            public_configuration(spec, processes),
+            has_directories=pods_of(spec).export is not None or bool(pods_of(spec).local),
+        )
+        running = {name for name, pod in pods.items() if pod.answers and pod not in self.without_sentinel}
+        pending = PendingFiles(before, stopped=frozenset({*blueprint.awaited, *self.surplus} - running))
+        used = {*pods, *pods_with_data(spec.name, claims)}
+        pending = fitted_to_limits(pending, spec, self.resized, maxmemories, used)
+        wanted_files = server_files(spec, processes, blueprint.appendonly, None)
+        return None if server_files(spec, processes, blueprint.appendonly, pending) == wanted_files else pending
+
+
+def plan_rollout(
+    blueprint: Blueprint, snapshot: Snapshot, allowed: Collection[str], skipped: Collection[str]
+) -> Rollout:
+    """Decide on a deploy. `allowed` are the user's consents, and `skipped` the pods that it goes on without."""
+    spec, needs, pods = blueprint.spec, blueprint.processes[0].needs, snapshot.pods
+    declared, with_data = declared_names(spec), pods_with_data(spec.name, snapshot.claims)
+    living = [name for name in declared if name not in skipped]
+    new = [name for name in living if name not in pods and name not in with_data]
+    surplus = sorted({*with_data}.intersection(pod_names(spec.name, blueprint.members)).difference(declared))
+    lost = {member.name for member in snapshot.lost}
+    expected = {*pods, *declared, *surplus, *lost}.difference(new, skipped)
+    ready = {name for name, pod in pods.items() if pod.ready and not pod.leaving} - lost
+    changes = snapshot.changes(blueprint.first)
+    restarts = coming_restarts(spec, needs, snapshot, blueprint.first)
+    # Until the outer Services are gone, the old policy has to guard them.
+    policy = [change for change in changes if change.fields and str(change.manifest) == f"NetworkPolicy {spec.name}"]
+    rollout = Rollout(
+        blueprint,
+        snapshot,
+        changes,
+        postponed=policy if snapshot.surplus_services else (),
+        restarts=restarts,
+        resized=resized_pods(spec, [pods[name] for name in living if name in pods], snapshot.revisions, restarts),
+        without_sentinel=pods_without_sentinel(needs, pods.values()),
+        new=new,
+        all_run=bool(expected) and expected <= ready,
+        surplus=surplus,
+        refusals=(),
+        findings=(),
+        repairs=Repairs(),
+    )
+    refusals, findings = _judge(rollout, allowed, skipped)
+    repairs = plan_repairs(blueprint, snapshot, refusals)
+    return replace(rollout, refusals=refusals, findings=findings, repairs=repairs)
+
+
+def _judge(
+    rollout: Rollout, allowed: Collection[str], skipped: Collection[str]
+) -> tuple[list[ShardwrightError], list[Finding]]:
+    blueprint, snapshot = rollout.blueprint, rollout.snapshot
+    spec, needs, pods, claims = blueprint.spec, blueprint.processes[0].needs, snapshot.pods, snapshot.claims
+    refusals: list[ShardwrightError] = []
+    findings: list[Finding] = []
+    with collected(refusals):
+        refuse_image_change(pods.values(), pods_of(spec).image, allowed)
+    with collected(refusals):
+        refuse_old_engine(spec, needs, pods.values())
+    # A refusal that is raised in this block ends it: the later checks would only report its consequences.
+    with collected(refusals):
+        refuse_other_mode(
+            spec, claims or [f"data-{name}" for name, pod in pods.items() if pod.empty_dir and not pod.leaving]
+        )
+        refuse_other_storage(spec, pods, claims)
+        refuse_shrinking(needs, pods, claims)
+        refuse_half_restored(spec, is_closed=snapshot.is_closed)
+        with collected(refusals):
+            findings += refuse_second_cluster(spec, snapshot, allowed)
+        with collected(refusals):
+            findings += check_class(spec, snapshot, allowed)
+        _judge_configuration(rollout, allowed, refusals)
+        with collected(refusals):
+            _judge_memory(rollout)
+        _judge_replacements(rollout, allowed, skipped, refusals)
+        if blueprint.newer_guard and blueprint.newer_guard.outdated:
+            command = way_back(spec.name, snapshot.namespace)
+            refusals.append(blueprint.newer_guard.refusal(f"ConfigMap {spec.name}", command))
+    return refusals, findings
+
+
+def _judge_configuration(rollout: Rollout, allowed: Collection[str], refusals: list[ShardwrightError]) -> None:
+    blueprint, snapshot = rollout.blueprint, rollout.snapshot
+    spec, before, pods = blueprint.spec, snapshot.configuration, snapshot.pods.values()
+    wanted = public_configuration(spec, blueprint.processes)
+    if snapshot.version is not None:
+        refusals += rejected_by_version(with_new_settings(spec, before, pods), snapshot.version)
+    with collected(refusals):  # turning TLS on or off always changes the ports: that is one reason, not two
+        refuse_other_encryption(before, wanted)
+        refuse_port_change(before, wanted)
+    with collected(refusals):
+        refuse_redirection(spec, blueprint.processes[0].needs, snapshot.files.get(KEY, ""), pods, allowed)
+    if blueprint.certificates is not None:
+        with collected(refusals):
+            refuse_other_ca(snapshot.trusted_cas, blueprint.certificates)
+    for pod in rollout.without_sentinel:
+        with collected(refusals):
+            require_restart_consent(pod, values_of(before), allowed)
+    rejection = error_of(snapshot.dry_runs.values())
+    if isinstance(rejection, PlanError):
+        refusals += rejection.parts
+    elif rejection is not None and not refusals:  # else it may only be their consequence
+        refusals.append(rejection)
+
+
+def _judge_memory(rollout: Rollout) -> None:
+    """Judge the limit that new pods would get, and the limits of the pods that stay as they are."""
+    spec, snapshot, revisions = rollout.blueprint.spec, rollout.snapshot, rollout.snapshot.revisions
+    stateful_set = next(one for one in rollout.blueprint.first if one.kind == "StatefulSet")
+    if template := snapshot.dry_runs[stateful_set].template:
+        refuse_low_default(spec, snapshot.limit_ranges, template)
+    members = [snapshot.pods[name] for name in declared_names(spec) if name in snapshot.pods]
+    current = [pod for pod in members if revisions.get(pod.shard) == pod.revision]
+    require_room(spec, [pod for pod in current if not rollout.restarts.get(pod.name)])
+
+
+def _judge_replacements(
+    rollout: Rollout, allowed: Collection[str], skipped: Collection[str], refusals: list[ShardwrightError]
+) -> None:
+    """Judge the pods that are deleted outside a rolling restart."""
+    pods, lost = rollout.snapshot.pods, rollout.snapshot.lost
+    unfenced = [member for member in lost if member.may_run and not member.overdue and member.name not in skipped]
+    if refusal := missing_fence(unfenced):
+        refusals.append(refusal)
+    placed = [pod for pod in pods.values() if pod.node and not pod.leaving]
+    failing = [pod for pod in placed if pod.reason or pod.name in rollout.blueprint.adopting]
+    replaced = (*(member.pod for member in lost if member.pod is not None), *failing, *rollout.without_sentinel)
+    if refusal := missing_consent(
+        [*replacement_hazards(replaced, pods, rollout.snapshot.claims)], allowed, "the deploy"
+    ):
+        refusals.append(refusal)
