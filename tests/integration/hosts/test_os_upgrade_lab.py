@@ -94,10 +94,10 @@ class Application:
 
     @contextmanager
     def writing(self) -> Iterator[None]:
-        before = len(self.acknowledged)
         with repeating(self._write, pause=0.02, limit=120):
             yield
-        assert len(self.acknowledged) > before
+            so_far = len(self.acknowledged)
+            wait_for(lambda: len(self.acknowledged) > so_far, "the application still writes", 60)
 
     def _write(self) -> None:
         key = f"key:{next(self._numbers)}"
