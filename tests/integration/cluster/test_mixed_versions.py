@@ -7,6 +7,7 @@ from dataclasses import replace
 from pathlib import Path
 
 import pytest
+from tests.kit.backups.commands import PASSWORD, Site, backed_up, engine, fill_in, run
 from tests.kit.engines.releases import release_or_skip
 from tests.kit.loopback.clusters import Lab, assert_kept, fail_over, fill, found, lab, linked
 from tests.kit.loopback.servers_supervisor import ServersSupervisor
@@ -42,6 +43,10 @@ def upgrade(made: Lab, *numbers: int) -> ServersSupervisor:
 
 def restart(made: Lab, number: int) -> ServersSupervisor:
     return ServersSupervisor([made.servers[number]], settings=NEEDS_RESTART)
+
+
+def follows(made: Lab, number: int) -> bool:
+    return made[number].info("replication").get("master_link_status") == "up"
 
 
 def test_a_restart_hands_over_to_the_older_replica(made: Lab) -> None:
@@ -80,7 +85,7 @@ def test_no_keys_move_to_a_shard_that_could_not_read_them(made: Lab) -> None:
     fill(made)
     for number in (NEWER, NEWER + 1):
         fail_over(made[number])
-    wait_for(lambda: all(linked(made[number]) for number in (PRIMARY, OLDER, PRIMARY + 1, OLDER + 1)))
+    wait_for(lambda: all(follows(made, number) for number in (PRIMARY, OLDER, PRIMARY + 1, OLDER + 1)))
     first, second, third = made.topology.shards
     shards = replace(first, quota=first.quota - 500), replace(second, quota=second.quota + 500), third
     made.topology = replace(made.topology, shards=shards)
@@ -89,3 +94,29 @@ def test_no_keys_move_to_a_shard_that_could_not_read_them(made: Lab) -> None:
     with pytest.raises(PlanError, match="engine-older"):
         made.deploy()
     assert [made[number].dbsize() for number in (NEWER, NEWER + 1)] == keys
+
+
+@pytest.mark.long
+def test_a_restore_writes_only_what_the_older_replicas_can_read(tmp_path: Path) -> None:
+    older = release_or_skip("redis", "7.0")
+    with lab(tmp_path, 6, password=PASSWORD, binary=older) as made:
+        site = Site(made, tmp_path, "mixed")
+        fill_in(site, 100, largest=10)
+        words = ("restore", str(tmp_path), "--from", str(backed_up(site, tmp_path / "sets")), "--keys", "k*")
+        for primary in site.primaries():
+            primary.flushall()
+        replicas = [number for number in range(6) if made[number].role()[0] == "slave"]
+        for number in replicas:
+            made.servers[number].stop()
+            made.servers[number].binary = release_or_skip("redis", "8.0")
+            made.servers[number].start()
+        for number in replicas:
+            wait_for(lambda number=number: follows(made, number))
+            fail_over(made[number])
+        assert (done := run("apply", str(tmp_path))).exit_code == 0, done.output
+
+        refused = run(*words, *engine())
+        assert [made[number].dbsize() for number in range(6)] == [0] * 6
+        assert "[restore-engine-older]" in refused.stderr
+        assert (done := run(*words, "--server", str(older))).exit_code == 0, done.output
+        assert sum(made[number].dbsize() for number in range(6)) == 2 * 100

@@ -22,7 +22,7 @@ from shardwright.backups.control.restore_proof import differing_samples
 from shardwright.backups.control.set_reader import SetReader
 from shardwright.backups.control.snapshot_keys import ALL_KEYS
 from shardwright.backups.control.snapshot_server import available_memory
-from shardwright.backups.control.snapshot_trial import copy_refusals, read_target, rule_hazards
+from shardwright.backups.control.snapshot_trial import copy_refusals, rule_hazards
 from shardwright.backups.restore_hazards import local_hazards, room_hazards
 from shardwright.backups.restore_target import database_refusals
 from shardwright.errors import PlanError
@@ -129,7 +129,7 @@ def _checked_choice(session: Session, source: SetReader, transport: Transport) -
 def _checked_matches(session: Session, source: SetReader, choice: _Choice, transport: Transport) -> MatchingKeys:
     """Find the keys of the pattern. Only these must fit into the servers."""
     pattern, snapshots = session.request.keys.encode(), choice.snapshots
-    targets = [read_target(transport, shard.primary) for shard in choice.owners]
+    targets = preflight.running_targets(choice.owners, transport)
     preflight.require_format(source, snapshots, targets)
     preflight.refuse(module_refusals(source.backup, session.environment.spec.modules, targets))
     preflight.require_indexes(session, source, targets)

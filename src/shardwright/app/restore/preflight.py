@@ -26,6 +26,11 @@ from shardwright.model.shard_state import ShardState
 from shardwright.ports import Transport
 
 
+def running_targets(shards: Sequence[ShardState], transport: Transport) -> list[RestoreTarget]:
+    """What the servers of `shards` can take. Replicas count, too: an older one skips the values that it can't read."""
+    return [read_target(transport, seat) for shard in shards for seat in (shard.primary, *shard.replicas)]
+
+
 def require_running_fit(
     session: Session,
     source: SetReader,
@@ -33,8 +38,8 @@ def require_running_fit(
     shards: Sequence[ShardState],
     transport: Transport,
 ) -> None:
-    """Ask the primaries of `shards`, and call `require_fit` and `require_copyable` for them."""
-    targets = [read_target(transport, shard.primary) for shard in shards]
+    """Ask the servers of `shards`, and call `require_fit` and `require_copyable` for them."""
+    targets = running_targets(shards, transport)
     require_fit(source, snapshots, targets)
     refuse(module_refusals(source.backup, session.environment.spec.modules, targets))
     require_copyable(session, source, snapshots, targets)
