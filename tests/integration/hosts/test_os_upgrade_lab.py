@@ -36,6 +36,7 @@ hosts:
 SENTINELS = """\
 mode: sentinel
 sentinel: {primary_name: cache, down_after: 5, failover_timeout: 10}
+users: {metrics: {role: exporter, password: {env: NEXT_PASSWORD}}}
 haproxy: true
 """
 LOGIN = {"password": CANARY, "socket_timeout": 5}
