@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from dataclasses import replace
 from pathlib import Path
 
@@ -10,6 +10,7 @@ import pytest
 from tests.kit.backups.commands import PASSWORD, Site, backed_up, engine, fill_in, run
 from tests.kit.engines.releases import release_or_skip
 from tests.kit.loopback.clusters import Lab, assert_kept, fail_over, fill, found, lab, linked
+from tests.kit.loopback.servers import Server
 from tests.kit.loopback.servers_supervisor import ServersSupervisor
 from tests.kit.waiting import wait_for
 
@@ -120,3 +121,43 @@ def test_a_restore_writes_only_what_the_older_replicas_can_read(tmp_path: Path) 
         assert "[restore-engine-older]" in refused.stderr
         assert (done := run(*words, "--server", str(older))).exit_code == 0, done.output
         assert sum(made[number].dbsize() for number in range(6)) == 2 * 100
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("link_breaks", [False, True], ids=["plain", "link_breaks"])
+def test_an_upgrade_in_waves_leaves_no_replica_stranded(tmp_path: Path, link_breaks: bool) -> None:
+    """Former primaries wait for their wave under a newer primary. One that needs a full sync meanwhile goes next."""
+    settings = {"appendonly": "yes", "enable-debug-command": "yes"}
+    with lab(tmp_path, 18, binary=release_or_skip("redis", "7.0"), settings=settings) as made:
+        assert made.deploy().healthy
+        pairs = fill(made)
+        made.topology = replace(made.topology, max_unavailable=6)
+        numbers = {server.port: number for number, server in enumerate(made.servers)}
+        waves: list[list[int]] = []
+        stranded_in: dict[int, int] = {}
+
+        def is_older(number: int) -> bool:
+            return made[number].info("server")["redis_version"].startswith("7.")
+
+        def before_wave(servers: Sequence[Server]) -> None:
+            waves.append([numbers[server.port] for server in servers])
+            for number in sorted({*numbers.values()} - {*waves[-1]}):
+                primary = numbers.get(made[number].info("replication").get("master_port"))
+                if primary is None or is_older(primary) or not is_older(number):
+                    continue
+                assert follows(made, number)
+                if link_breaks and not stranded_in:
+                    made[primary].execute_command("DEBUG", "CHANGE-REPL-ID")
+                    made[primary].client_kill_filter(_type="replica")
+                    wait_for(lambda number=number: made[number].dbsize() == 0, "the full sync has dropped its keys")
+                    stranded_in[number] = len(waves) - 1
+
+        newer = release_or_skip("redis", "8.0")
+        assert deploy(made, ServersSupervisor(made.servers, binary=newer, before=before_wave)).healthy
+
+        assert max(map(len, waves)) > 1
+        assert len(stranded_in) == link_breaks
+        assert [number for number, wave in stranded_in.items() if number not in waves[wave + 1]] == []
+        assert not any(map(is_older, numbers.values()))
+        assert sum(made[number].dbsize() for number in numbers.values()) == 2 * len(pairs)
+        assert_kept(made, pairs)
