@@ -32,7 +32,6 @@ name: bench
 engine: {engine}
 spread: none
 hosts: [{{name: here, address: 127.0.0.1, connect: "@local", ports: {ports}}}]
-persistence: {{aof: false, save: ["3600 1"]}}
 """
 DEPLOYED = """\
 ssh: {sudo: false}
@@ -156,6 +155,17 @@ def refilled(made: Lab, keys: int) -> Iterator[None]:
         client(port).flushall()
     yield
     wait_for(lambda: sum(client(port).dbsize() for port in made.ports) == 2 * keys, "all keys have arrived")
+    await_files(made)
+
+
+def await_files(made: Lab) -> None:
+    """Wait until no server writes a file. The rewrites that a fill sets off would count for the next command."""
+
+    def is_quiet(port: int) -> bool:
+        info = client(port).info("persistence")
+        return not (info["rdb_bgsave_in_progress"] or info["aof_rewrite_in_progress"] or info["aof_rewrite_scheduled"])
+
+    wait_for(lambda: all(map(is_quiet, made.ports)), "no server saves", 600)
 
 
 @contextmanager

@@ -19,7 +19,7 @@ from contextlib import ExitStack
 from pathlib import Path
 
 from benchmarks.common import BenchmarkError, Ran, Spread, load, run, save, table, write_section
-from benchmarks.data.backup import SHARDWRIGHT, SPEC, Figures, downloaded, timed, writing
+from benchmarks.data.backup import SHARDWRIGHT, SPEC, Figures, await_files, downloaded, timed, writing
 from redis.crc import key_slot
 from tests.kit.loopback.clusters import Lab, client, lab
 from tests.kit.loopback.servers import bundled_binary
@@ -91,6 +91,7 @@ def fill(made: Lab, numbers: range, value_bytes: int, expiring: int) -> None:
             parts = (count, KEY_BYTES, key, value_bytes, os.urandom(value_bytes), ttl)
             owners[key_slot(key)].write(b"*%d\r\n$3\r\nSET\r\n$%d\r\n%b\r\n$%d\r\n%b\r\n%b" % parts)
     wait_for(lambda: keys_of(made) == 2 * numbers.stop, "primaries and replicas have all keys", 600)
+    await_files(made)
 
 
 def keys_of(made: Lab) -> int:

@@ -19,7 +19,7 @@ from pathlib import Path
 
 import redis
 from benchmarks.common import BenchmarkError, Ran, Spread, load, run, save, table, write_section
-from benchmarks.data.backup import writing
+from benchmarks.data.backup import await_files, writing
 from benchmarks.data.checkouts import LIMIT, SPEC, Checkout, checkouts
 from benchmarks.keys import fill_mixed
 from tests.kit.loopback.clusters import Lab, client, lab
@@ -98,13 +98,8 @@ def measured(keys: int, rounds: int, peer: Path | None) -> tuple[Results, list[f
 def fill(made: Lab, keys: int) -> None:
     """Write the keys, and wait until the servers have written them to their files."""
     fill_mixed([client(port) for port in made.primary_ports()], keys)
-
-    def is_quiet(port: int) -> bool:
-        info = client(port).info("persistence")
-        return not (info["rdb_bgsave_in_progress"] or info["aof_rewrite_in_progress"] or info["aof_rewrite_scheduled"])
-
     wait_for(lambda: sum(client(port).dbsize() for port in made.ports) == 2 * keys, "all keys have arrived", 600)
-    wait_for(lambda: all(map(is_quiet, made.ports)), "no server saves", 600)
+    await_files(made)
 
 
 def cpu_of(made: Lab) -> float:

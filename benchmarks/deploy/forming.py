@@ -27,7 +27,8 @@ from tests.kit.loopback.servers import Servers, bundled_binary
 
 OURS, THEIRS = "shardwright apply", "--cluster create"
 FIRST_PORT = 14_000
-SAVE = "3600 1"
+PERSISTENCE = {"appendonly": "yes", "save": "3600 1"}
+"""That of a default cluster.yml."""
 SETTLED = 3.0
 """Seconds between the start of the last server and that of the tool. Servers reject writes for their first two
 seconds."""
@@ -111,7 +112,7 @@ def _run(tool: str, options: argparse.Namespace, server: Path, nodes: int) -> Ro
     with tempfile.TemporaryDirectory(prefix="bench-") as name:
         directory = Path(name)
         busy = load()
-        with Servers(directory, ports, binary=server, settings={"save": SAVE}) as servers:
+        with Servers(directory, ports, binary=server, settings=PERSISTENCE) as servers:
             time.sleep(SETTLED)
             judge = Judge([("127.0.0.1", port) for port in ports], nodes // 2)
             words = _ours(directory, options.engine, ports) if tool == OURS else _theirs(options.cli, ports)
@@ -130,7 +131,6 @@ shards: {len(ports) // 2}
 replicas: 1
 spread: none
 hosts: [{{name: local, address: 127.0.0.1, connect: "@local", ports: {list(ports)}}}]
-persistence: {{aof: false, save: ["{SAVE}"]}}
 ssh: {{sudo: false}}
 service_manager: direct
 user: ""

@@ -1,247 +1,169 @@
-"""Measures rolling restarts and upgrades of six servers under constant writes: shardwright against a simple loop.
+"""Restarts six servers on six lab hosts under writers: with `shardwright restart`, and with a plain loop over ssh.
 
-    python -m benchmarks.restart.rolling [--old PATH] [--new PATH] [--keys 100000] [--rounds 3] [--keep]
+    sudo python -m benchmarks.restart.rolling [--engine bundled] [--keys 100000] [--rounds 3] [--keep]
 
-In each round, both ways get new servers. The simple loop works like `systemctl restart` on one server after the other:
-stop a server, start it, and continue when it answers PING. Without `--old`, only a restart for a changed setting is
-measured. With it, also an upgrade from that binary to `--new` (by default the bundled Valkey).
-
-There are six writers, two for each shard. Each writes keys of one slot, one call after the other, and never retries. At
-the end, every acknowledged write is checked. A run ends when all servers are updated and the cluster is healthy in
-every view.
+The ways take turns on one cluster with default settings. The writers are those of `rebooting.py`.
 """
 
 from __future__ import annotations
 
 import argparse
-import json
-import select
-import subprocess
-import sys
 import tempfile
 import threading
 import time
-from collections.abc import Iterator
-from contextlib import contextmanager
-from dataclasses import replace
+from collections.abc import Callable
+from dataclasses import asdict, dataclass
+from functools import partial
 from pathlib import Path
-from typing import Any
 
 from benchmarks.common import BenchmarkError, Spread, load, save, table, write_section
-from benchmarks.keys import fill
-from tests.kit.loopback.servers import LocalAddresses, Server, Servers, bundled_binary
-from tests.kit.loopback.servers_supervisor import ServersSupervisor
-from tests.kit.traffic.accounting import TransportClient, Writer
+from benchmarks.restart.planned_stops import UNIT, client, told
+from benchmarks.restart.rebooting import TAGS, Writer, cluster_client, fill
+from tests.kit.hosts.lab_cluster import ENGINES, Deployed
+from tests.kit.lab import Lab, LabHost
+from tests.kit.waiting import wait_for
 
-from shardwright.adapters.clock import RealClock
-from shardwright.adapters.resp import RespTransport
-from shardwright.members.run_context import RunContext
-from shardwright.model.seat import Seat
-from shardwright.model.slots import slot_of
-from shardwright.modes.cluster.control.converge import converge
-from shardwright.modes.cluster.control.observation.observe import read_state
-from shardwright.modes.cluster.control.phases.wait import not_whole
-from shardwright.modes.cluster.topology import Shard, Topology
+OURS = "`shardwright restart`"
+DELAY, USUAL_DELAY = "repl-diskless-sync-delay", 5
 
-SLOTS = 16_384
-AT_START = {"tcp-backlog": "600"}
-"""A setting that servers read only at their start."""
-WHOLE_LIMIT = 120.0
-PACE = 0.002
-"""Seconds between two calls of a writer."""
+
+@dataclass(frozen=True)
+class Measured:
+    """One restart of all servers. `gap` is the longest time in seconds between two acknowledged writes to a shard."""
+
+    seconds: float
+    writes: int
+    failed: int
+    lost: int
+    gap: float
+    errors: list[str]
+    load: float
 
 
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("--old", type=Path, help="server binary to upgrade from")
-    parser.add_argument("--new", type=Path, help="server binary to upgrade to; the bundled Valkey without it")
-    parser.add_argument("--keys", type=int, default=100_000, help="keys of 100 bytes that are there before")
+    parser.add_argument("--engine", choices=[*ENGINES], default="bundled")
+    parser.add_argument("--keys", type=int, default=100_000, help="keys of 200 bytes that the cluster has before")
     parser.add_argument("--rounds", type=int, default=3)
-    parser.add_argument("--port", type=int, default=18_500)
-    parser.add_argument("--keep", action="store_true")
+    parser.add_argument("--keep", action="store_true", help="write results and the page")
     options = parser.parse_args()
-    new = options.new or bundled_binary()
-    jobs = [("restart", new, new)] + ([("upgrade", options.old, new)] if options.old else [])
-    found: dict[str, list[dict[str, float]]] = {}
-    for number in range(options.rounds):
-        for job, old, target in jobs:
-            for way in ("shardwright", "one by one"):
-                row = measure(way, old, target, options)
-                found.setdefault(f"{job}, {way}", []).append(row)
-                print(f"round {number + 1}: {job}, {way}: {row}, load {load()}", flush=True)
-    text = report(found, options)
+    if reason := Lab.available():
+        raise BenchmarkError(reason)
+    lab = Lab("bench-restart")
+    try:
+        with tempfile.TemporaryDirectory() as directory:
+            cluster = Deployed(Path(directory), lab.fresh(6), ENGINES[options.engine][0])
+            if not (done := cluster.run(timeout=600)).proved:
+                raise BenchmarkError(str(done))
+            fill(cluster.hosts, options.keys)
+            engine = engine_of(cluster.hosts[0])
+            found = rounds(cluster, options.rounds)
+    finally:
+        lab.down()
+    text = report(found, engine, options.keys)
     print(text)
     if options.keep:
-        print(save("rolling", {"about": {"keys": options.keys, "old": str(options.old or "")}, "runs": found}))
+        runs = {way: [asdict(one) for one in measured] for way, measured in found.items()}
+        print(save("rolling", {"engine": engine, "keys": options.keys, "runs": runs}))
         write_section("rolling", text)
 
 
-def report(found: dict[str, list[dict[str, float]]], options: argparse.Namespace) -> str:
-    """The medians. Acknowledged and lost writes are added up."""
-    rows = []
-    for name, runs in found.items():
-        cells = [Spread.of(r[k] for r in runs).text(d) for k, d in (("seconds", 1), ("failed", 0), ("longest", 2))]
-        rows.append(
-            [name, *cells, f"{sum(r['acknowledged'] for r in runs):,.0f}", f"{sum(r['lost'] for r in runs):,.0f}"]
-        )
-    heads = ["way", "s", "failed calls", "longest without a write of a slot, s", "acknowledged", "of these lost"]
-    return f"{options.rounds} rounds, {options.keys:,} keys; medians, range in parentheses.\n\n{table(heads, rows)}"
+def with_shardwright(cluster: Deployed) -> None:
+    done = cluster.shardwright("restart", ".", timeout=900)
+    if not done.proved:
+        raise BenchmarkError(str(done))
 
 
-def measure(way: str, old: Path, new: Path, options: argparse.Namespace) -> dict[str, float]:
-    """Restart or upgrade new servers once. Returns the seconds, and the results of the writers."""
-    settings = {"appendonly": "yes", "repl-diskless-sync-delay": "0"}
-    ports = range(options.port, options.port + 6)
-    with (
-        tempfile.TemporaryDirectory() as directory,
-        Servers(Path(directory), ports, binary=old, settings=settings) as made,
-    ):
-        transport = RespTransport(LocalAddresses())
-        try:
-            topology = formed(made, transport, product_of(old))
-            fill(topology, transport, options.keys)
-            wanted = replace(topology, product=product_of(new), settings=(*topology.settings, *AT_START.items()))
-            with writers(made) as saw:
-                saw.begin()
-                begun = time.monotonic()
-                (ours if way == "shardwright" else one_by_one)(made, wanted, transport, new)
-                until_whole(wanted, transport)
-                seconds = time.monotonic() - begun
-                account = saw.end()
-            check(made, transport, new)
-        finally:
-            transport.close()
-    return {"seconds": round(seconds, 2), **account}
+def with_a_loop(cluster: Deployed, *, without_delay: bool = False) -> None:
+    """What a script or Ansible's `serial: 1` does: restart a unit, and wait until each replica has its link."""
+    for host in cluster.hosts:
+        if without_delay:
+            set_delay(cluster.hosts, 0)
+        host.ssh(f"sudo systemctl restart {UNIT}")
+        wait_for(partial(has_link, host), f"{host.name} follows its primary")
+    if without_delay:
+        set_delay(cluster.hosts, USUAL_DELAY)
 
 
-def product_of(binary: Path) -> str:
-    said = subprocess.run([binary, "--version"], capture_output=True, text=True, check=True).stdout
-    return "valkey" if said.lower().startswith("valkey") else "redis"
+WAYS: dict[str, Callable[[Deployed], None]] = {
+    OURS: with_shardwright,
+    "a plain loop": with_a_loop,
+    "the loop, without the sync delay": partial(with_a_loop, without_delay=True),
+}
 
 
-def formed(made: Servers, transport: RespTransport, product: str) -> Topology:
-    nodes = [replace(server.seat, host=f"h{n}") for n, server in enumerate(made.servers)]
-    quotas = [SLOTS // 3 + (n < SLOTS % 3) for n in range(3)]
-    shards = tuple(Shard(f"shard-{n + 1}", (nodes[n], nodes[n + 3]), quotas[n]) for n in range(3))
-    live = tuple(dict(Topology("", ()).live, **{"repl-diskless-sync-delay": "0"}).items())
-    topology = Topology("rolling", shards, live, (("appendonly", "yes"),), product)
-    converge(topology, RunContext(transport, RealClock()))
-    until_whole(topology, transport)
-    return topology
+def has_link(host: LabHost) -> bool:
+    """The unit of a primary hands over before it stops, so each server comes back as a replica."""
+    return told(host, "master_link_status") == "up"
 
 
-def ours(made: Servers, wanted: Topology, transport: RespTransport, new: Path) -> None:
-    supervisor = ServersSupervisor(made.servers, binary=new, settings=AT_START)
-    converge(wanted, RunContext(transport, RealClock(), supervisor=supervisor))
+def set_delay(hosts: list[LabHost], seconds: int) -> None:
+    for host in hosts:
+        with client(host) as server:
+            server.config_set(DELAY, seconds)
 
 
-def one_by_one(made: Servers, _wanted: Topology, transport: RespTransport, new: Path) -> None:
-    for server in made.servers:
-        server.stop()
-        server.binary, server.settings = new, {**server.settings, **AT_START}
-        server.start()
-        deadline = time.monotonic() + WHOLE_LIMIT
-        while not _answers(server, transport):
-            if time.monotonic() > deadline:
-                raise BenchmarkError(f"{server.endpoint} does not answer")
-            time.sleep(0.01)
+def engine_of(host: LabHost) -> str:
+    valkey = told(host, "valkey_version")
+    return f"Redis {told(host, 'redis_version')}" if valkey == "None" else f"Valkey {valkey}"
 
 
-def _answers(server: Server, transport: RespTransport) -> bool:
-    answer = transport.ask({server.seat: [("PING",)]}, timeout=1)[server.seat]
-    return isinstance(answer, list) and answer[0] in (b"PONG", "PONG")
+def rounds(cluster: Deployed, count: int) -> dict[str, list[Measured]]:
+    found: dict[str, list[Measured]] = {way: [] for way in WAYS}
+    for number in range(count):
+        for way, measured in found.items():
+            measured.append(measure(cluster, way, f"{number}:{way}"))
+            print(f"round {number + 1}, {way}: {measured[-1]}", flush=True)
+    return found
 
 
-def until_whole(topology: Topology, transport: RespTransport) -> None:
-    deadline = time.monotonic() + WHOLE_LIMIT
-    while not_whole(topology, read_state(topology, transport)):
-        if time.monotonic() > deadline:
-            raise BenchmarkError(f"not whole again: {not_whole(topology, read_state(topology, transport))}")
-        time.sleep(0.05)
-
-
-def check(made: Servers, transport: RespTransport, new: Path) -> None:
-    """Check that every server has the new binary and setting. Otherwise, the results would be meaningless."""
-    for server in made.servers:
-        answer = transport.ask({server.seat: [("CONFIG", "GET", "tcp-backlog")]}, timeout=5)[server.seat]
-        if not isinstance(answer, list) or answer[0] != [b"tcp-backlog", b"600"] or server.binary != new:
-            raise BenchmarkError(f"{server.endpoint} was not changed: {answer}")
-
-
-class Saw:
-    """The process of the writers. `begin` starts the measurement; `end` stops the writers and checks their writes."""
-
-    def __init__(self, process: subprocess.Popen[str]) -> None:
-        self._process = process
-
-    def begin(self) -> None:
-        time.sleep(2)
-        self._say("begin")
-
-    def end(self) -> dict[str, Any]:
-        time.sleep(1)
-        return dict(json.loads(self._say("end")))
-
-    def _say(self, word: str) -> str:
-        assert self._process.stdin is not None
-        assert self._process.stdout is not None
-        self._process.stdin.write(f"{word}\n")
-        self._process.stdin.flush()
-        line = self._process.stdout.readline()
-        if not line:
-            raise BenchmarkError("the writers' process ended")
-        return line
-
-
-@contextmanager
-def writers(made: Servers) -> Iterator[Saw]:
-    names = [server.seat.name for server in made.servers]
-    words = [sys.executable, "-c", "from benchmarks.restart.rolling import write; write()", *names]
-    with subprocess.Popen(words, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True) as process:
-        try:
-            yield Saw(process)
-        finally:
-            process.kill()
-
-
-def write() -> None:
-    """The writers: six threads, each with keys of one slot. There are two slots for each shard."""
-    seats = [Seat(name, "local") for name in sys.argv[1:]]
-    tags: list[str] = []
-    for number in range(10_000):
-        third = slot_of(f"t{number}".encode()) * 3 // SLOTS
-        if len(tags) < 6 and third == len(tags) % 3:
-            tags.append(f"t{number}")
-    made = [Writer(TransportClient(RespTransport(LocalAddresses()), seats), f"{{{tag}}}") for tag in tags]
+def measure(cluster: Deployed, way: str, label: str) -> Measured:
+    """Restart all servers once. `label` goes into the keys, so that no earlier write can stand in for a lost one."""
+    hosts = cluster.hosts
+    processes = {host.name: told(host, "run_id") for host in hosts}
     over = threading.Event()
-    threads = [threading.Thread(target=_steadily, args=(writer, over), daemon=True) for writer in made]
-    for thread in threads:
-        thread.start()
-    sys.stdin.readline()
-    for writer in made:
-        writer.account.longest_gap = 0.0
-        writer.account.refused.clear()
-        writer.account.indeterminate.clear()
-    print("begun", flush=True)
-    select.select([sys.stdin], [], [])
-    sys.stdin.readline()
-    over.set()
-    for thread in threads:
-        thread.join()
-    accounts = [writer.check() for writer in made]
-    row = {
-        "failed": sum(len(a.refused) + len(a.indeterminate) for a in accounts),
-        "longest": round(max(a.longest_gap for a in accounts), 3),
-        "acknowledged": sum(len(a.acknowledged) for a in accounts),
-        "lost": sum(len(a.lost) for a in accounts),
-    }
-    print(json.dumps(row), flush=True)
+    writers = [Writer(hosts, f"{tag}{label}", over) for tag in TAGS]
+    for writer in writers:
+        writer.start()
+    try:
+        began = time.monotonic()
+        WAYS[way](cluster)
+        seconds = time.monotonic() - began
+    finally:
+        over.set()
+        for writer in writers:
+            writer.join()
+    for host in hosts:
+        if told(host, "run_id") in ("", processes[host.name]):
+            raise BenchmarkError(f"{way}: the server of {host.name} has not restarted")
+    written = [key for writer in writers for key in writer.acknowledged]
+    with cluster_client(hosts) as reader:
+        lost = sum(key != value for key, value in zip(written, reader.mget_nonatomic(written), strict=True))
+    errors = [error for writer in writers for error in writer.errors]
+    gap = max(writer.gap for writer in writers)
+    return Measured(round(seconds, 2), len(written), len(errors), lost, round(gap, 3), sorted({*errors})[:5], load())
 
 
-def _steadily(writer: Writer, over: threading.Event) -> None:
-    while not over.is_set():
-        writer.write(time.monotonic())
-        over.wait(PACE)
+def report(found: dict[str, list[Measured]], engine: str, keys: int) -> str:
+    """A table with one row for each way. Writes are added up over the rounds."""
+    rows = []
+    for way, runs in found.items():
+        ratio = Spread.of(ours.seconds / run.seconds for ours, run in zip(found[OURS], runs, strict=True))
+        rows.append(
+            [
+                way,
+                Spread.of(run.seconds for run in runs).text(),
+                "" if way == OURS else ratio.text(2),
+                f"{sum(run.writes for run in runs):,}",
+                f"{sum(run.failed for run in runs):,}",
+                f"{sum(run.lost for run in runs):,}",
+                Spread.of(run.gap for run in runs).text(2),
+            ]
+        )
+    heads = ["way", "took, s", "our time / this", "writes", "failed", "lost", "longest gap, s"]
+    loads = Spread.of(run.load for run in found[OURS])
+    about = f"{engine}, {keys:,} keys of 200 bytes; rounds: {loads.runs}; load {loads.text()}."
+    return f"**The last row has `{DELAY} 0`.** {about}\n\n{table(heads, rows)}"
 
 
 if __name__ == "__main__":
