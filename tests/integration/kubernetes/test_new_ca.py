@@ -23,6 +23,7 @@ TLS = ("engine:", "tls: {secret: mine}\nengine:")
 MUTUAL = ("engine:", 'tls: {secret: mine, auth_clients: "yes"}\nengine:')
 STANDALONE = (MODE[0], "mode: standalone")
 PROXIES = ("engine:", f'haproxy: {{image: "{SIDECARS}"}}\nengine:')
+ANNOUNCED = "will need its ca.crt [clients-affected]"
 DONE = "drop the old CA: done"
 METRICS = "users: {metrics: {role: exporter, password: {secret: metrics/word}}}"
 EXPORTERS = ("engine:", f'{METRICS}\nexporter: {{image: "{SIDECARS}"}}\nengine:')
@@ -181,10 +182,10 @@ def test_one_server_stays_ready_and_changes_without_a_restart(made):
         made.await_mounts("new")
         made.assert_probes_pass()
         command = advised("tls-wrong-ca", made.pods.run("status")[1], "shardwright deploy")
-        assert "has another CA" in made.deploy("--dry")
+        assert ANNOUNCED in made.deploy("--dry")
         code, output = made.pods.types(command)
         assert code == 0, output
-        assert "has another CA" in output
+        assert ANNOUNCED in output.partition("trust both CAs")[0]
         made.assert_only("new")
         assert scrape(9121, made.addresses["cache-server-0"])["redis_up"] == 1
         assert "another CA" not in made.deploy()
@@ -255,6 +256,7 @@ def test_the_reconciler_changes_a_cluster_and_no_write_fails(made):
             reconciler.until(lambda: DONE in reconciler.log.read_text(), "the change")
             reconciler.until_phase("Proved")
         assert reconciler.deploys("failed") == 0
+    assert ANNOUNCED in reconciler.log.read_text().partition("trust both CAs")[0]
     made.assert_only("new")
     assert errors == []
     assert made.starts() == starts

@@ -95,7 +95,9 @@ def test_only_containers_that_would_refuse_the_servers_restart(files, others, gr
     ],
 )
 def test_each_outage_is_announced(files, kinds, ending):
-    assert files.plan(**kinds).announcement("mine").endswith(ending)
+    warning = files.plan(**kinds).announcement("mine")
+    assert warning.code == "clients-affected"
+    assert warning.message.endswith(ending)
 
 
 @pytest.mark.parametrize(

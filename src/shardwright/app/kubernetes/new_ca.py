@@ -30,7 +30,7 @@ def follow_new_ca(session: Session, platform: KubernetesPlatform) -> bool:
     if (change := pods.plan(look)) is not None:
         if refusals := _refusals(session, change):
             raise refusals[0]
-        session.warn(_announcement(platform, change))
+        _announce(session, platform, change)
         pods.carry_out(change, session.require_lock)
         for step in change.steps:
             platform.note_change(step)
@@ -42,11 +42,11 @@ def with_new_ca(session: Session, platform: KubernetesPlatform, forecast: PlaceF
     """The forecast, with what `follow_new_ca` would do first."""
     if (pods := _pod_cas(platform)) is None or (change := pods.plan(pods.look())) is None:
         return forecast
+    _announce(session, platform, change)
     return replace(
         forecast,
         changes=(*change.steps, *forecast.changes),
         refusals=(*_refusals(session, change), *forecast.refusals),
-        warnings=(_announcement(platform, change), *forecast.warnings),
     )
 
 
@@ -60,8 +60,8 @@ def _pod_cas(platform: KubernetesPlatform) -> PodCas | None:
     return PodCas(platform.api, platform.clock, spec, wanted, platform.progress)
 
 
-def _announcement(platform: KubernetesPlatform, change: CaChange) -> str:
-    return f"{change.announcement(tls_secret(platform.spec))} [tls-other-ca]"
+def _announce(session: Session, platform: KubernetesPlatform, change: CaChange) -> None:
+    session.announcements.give([change.announcement(tls_secret(platform.spec))])
 
 
 def _refusals(session: Session, change: CaChange) -> list[PlanError]:

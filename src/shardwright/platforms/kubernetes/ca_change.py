@@ -14,6 +14,7 @@ from hashlib import sha256
 from shardwright.model.certificates import PODS, Certificates
 from shardwright.model.frozen import frozen
 from shardwright.model.process import SERVER
+from shardwright.model.report import Finding, Severity
 from shardwright.model.wording import listed
 from shardwright.server.certificates import trusts
 from shardwright.server.pem import public_part
@@ -85,20 +86,23 @@ class CaChange:
             lines += [f"restart {one}: it reads the new CA at the start" for one in group]
         return lines
 
-    def announcement(self, secret: str) -> str:
-        """What users must know before the first step."""
+    def announcement(self, secret: str) -> Finding:
+        """What users must know before the first step. The servers can't be asked yet which clients they have."""
         sentences = [f"Secret {secret} has another CA than the running pods: new connections will need its ca.crt"]
+        hint = "make your clients trust both CAs, and renew any certificates that they show"
         abrupt = [pod for pod, shown in self.servers.items() if not shown]
         if abrupt and len(self.servers) > 1:
             sentences.append(
                 f"There is no valid copy of the old certificate in {listed(abrupt)}, so the servers switch at once, and "
                 "refuse new links from each other for that moment"
             )
+        if self.restarts:
+            hint += ". To avoid the gap next time, see  shardwright explain tls: A new CA in your Secret"
         if self.restarts and any(one.container == HAPROXY for one in self.restarts[0]):
             sentences.append("The proxies and Sentinels restart together, and the Service is down until they are back")
         elif self.restarts:
             sentences.append("The Sentinels restart one by one, and may be unable to fail over until the last is back")
-        return ". ".join(sentences)
+        return Finding("clients-affected", Severity.WARNING, "a new CA", ". ".join(sentences), hint)
 
 
 def name_of_set(wanted: Certificates) -> str:
