@@ -6,6 +6,7 @@ import secrets
 import signal
 import sys
 import threading
+from collections import defaultdict
 from contextlib import contextmanager, suppress
 
 import pytest
@@ -27,12 +28,12 @@ RESTARTS, EVICTS = "--allow=restarts-without-replica", "--allow=evicts-keys"
 
 
 class Cache:
-    def __init__(self, pods, mode, *, aof=True):
-        self.pods, self.mode, self.aof = pods, mode, aof
+    def __init__(self, pods, mode, *, aof=True, policy="allkeys-lru"):
+        self.pods, self.mode, self.aof, self.policy = pods, mode, aof, policy
         self.servers = {}
 
     def write(self, limit, maxmemory="60%"):
-        settings = f"settings: {{maxmemory: {maxmemory}, maxmemory-policy: allkeys-lru}}"
+        settings = f"settings: {{maxmemory: {maxmemory}, maxmemory-policy: {self.policy}}}"
         self.pods.write(
             ('settings: {cluster-node-timeout: "5000"}', f"mode: {self.mode}\n{settings}"),
             ("  storage:", f"  resources: {{requests: {{cpu: 10m}}, limits: {{memory: {limit}Mi}}}}\n  storage:"),
@@ -73,9 +74,14 @@ class Cache:
                     primaries.append(name)
         return primaries
 
+    def tag(self, name):
+        return "{" + (TAGS[int(name.split("-")[2]) - 1] if self.mode == "cluster" else "a") + "}"
+
     def add_keys(self, name, count):
-        tag = TAGS[int(name.split("-")[2]) - 1] if self.mode == "cluster" else "a"
-        self.servers[name].mset({f"{{{tag}}}{secrets.token_hex(8)}": VALUE for _ in range(count)})
+        with self.servers[name].pipeline(transaction=False) as pipeline:
+            for _ in range(count):
+                pipeline.set(self.tag(name) + secrets.token_hex(8), VALUE, ex=3600)
+            pipeline.execute()
 
     def fill(self):
         for name in self.primaries():
@@ -104,14 +110,18 @@ class Cache:
 
     @contextmanager
     def writing(self):
-        """Write to each primary meanwhile. No container may be killed for lack of memory."""
-        over, killed = threading.Event(), set()
+        """Write to each primary meanwhile. No container may be killed for lack of memory.
+
+        Yields the acknowledged values of each shard's counter, which has no expiry.
+        """
+        over, killed, counts = threading.Event(), set(), defaultdict(list)
 
         def write():
             while not over.wait(0.05):
                 for name in self.primaries():
                     with suppress(redis.RedisError):
                         self.add_keys(name, 5)
+                        counts[self.tag(name)].append(self.servers[name].incr(self.tag(name) + "counter"))
 
         def watch():
             while not over.wait(2):
@@ -123,7 +133,7 @@ class Cache:
         for thread in threads:
             thread.start()
         try:
-            yield
+            yield counts
         finally:
             over.set()
             for thread in threads:
@@ -139,24 +149,31 @@ def pods(kubernetes, tmp_path):
         yield made
 
 
-@pytest.mark.parametrize("mode", ["standalone", "sentinel", "cluster"])
-def test_full_servers_get_more_memory_and_go_back(pods, mode):
-    cache = Cache(pods, mode)
-    cache.write(128)
+@pytest.mark.parametrize(
+    ("mode", "less", "more"),
+    [("standalone", "76mb", "153mb"), ("sentinel", "60%", "153mb"), ("cluster", "76mb", "60%")],
+)
+def test_full_servers_get_more_memory_and_go_back(pods, mode, less, more):
+    cache = Cache(pods, mode, policy="volatile-lru")
+    cache.write(128, less)
     cache.deploy()
     cache.fill()
     keys = cache.fewest_keys()
-    with cache.writing():
-        cache.write(256)
+    with cache.writing() as counts:
+        cache.write(256, more)
         cache.deploy()
         assert cache.maxmemories() == {153}
         assert {*cache.limits().values()} == {"256Mi"}
         cache.fill()
 
-        cache.write(128)
+        cache.write(128, less)
         cache.deploy(EVICTS)
         assert cache.maxmemories() == {76}
         assert {*cache.limits().values()} == {"128Mi"}
+        earlier = {cache.tag(name): len(counts[cache.tag(name)]) for name in cache.servers}
+        wait_for(lambda: all(len(counts[tag]) > count for tag, count in earlier.items()), "later writes to each shard")
+    for values in counts.values():
+        assert values == sorted({*values}), "a lost write shows as a number that comes twice"
     assert cache.fewest_keys() > 0.9 * keys
     assert "nothing was changed" in cache.deploy()
 

@@ -27,7 +27,7 @@ def spec_of(limit, maxmemory, more=""):
 name: cache
 platform: kubernetes
 engine: valkey
-kubernetes: {{image: "valkey/valkey:9.1", resources: {{limits: {{{limits}}}}}}}
+kubernetes: {{image: "valkey/valkey:9.1", namespace: redis, resources: {{limits: {{{limits}}}}}}}
 security: {{password: {{env: WORD}}}}
 settings: {{{settings}}}
 {more}
@@ -94,6 +94,15 @@ def test_an_old_pod_reads_only_what_fits_its_limit(old, new, setting, value, mom
 def test_the_old_value_is_not_kept_where_that_would_harm(old, found, value):
     pending = replace(begun((128, old), (256, "100mb"), **found), taken=None)
     assert read_by(POD, files(spec_of(256, "100mb"), pending)) == value
+
+
+@pytest.mark.parametrize("mode", ["cluster", "sentinel", "standalone"])
+@pytest.mark.parametrize(("limit", "megabytes"), [(128, 76), (256, 153)])
+def test_a_share_gives_the_servers_what_its_bytes_give_them(mode, limit, megabytes):
+    """So a real test of one form is one of the other, too."""
+    share = spec_of(limit, "60%", f"mode: {mode}")
+    size = spec_of(limit, megabytes * MIB, f"mode: {mode}")
+    assert files(share) == files(size)
 
 
 def test_only_the_pods_of_a_new_shard_start_with_a_lower_maxmemory():
