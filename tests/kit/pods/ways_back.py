@@ -51,8 +51,10 @@ STUCK = {
 REFUSED: dict[str, tuple[str, Fields]] = {
     "size": ("volume-not-resized", {"storage.size": "2Gi"}),
     "no claims": ("volumes-twice", {"storage.emptyDir": True}),
-    "class": ("volumes-changed", {"storage.storageClassName": "another"}),
-    "provisioner": ("volumes-changed", {"storage.provisioner": "disk.example", "storage.parameters": {"type": "fast"}}),
+    "provisioner": (
+        "kubernetes-forbidden",
+        {"storage.provisioner": "disk.example", "storage.parameters": {"type": "fast"}},
+    ),
     "nfs": (
         "volumes-changed",
         {"storage.nfs": {"server": "nfs.example", "path": "/export"}, "storage.mountOptions": ["hard"]},
@@ -74,8 +76,9 @@ allocateLoadBalancerNodePorts nodePort timeout"""
 ELSEWHERE = {
     *(f"expose.{name}" for name in _OF_EXPOSE.split()),
     "ssh",
+    "storage.storageClassName",
     "storage.nfs.ssh",
     "storage.nfs.connect",
     "storage.nfs.directory",
 }
-"""Fields that need machines outside Kubernetes. The tests of `expose`, of nodes and of NFS set them."""
+"""Fields that need more than a namespace. The tests of `expose`, of nodes, of NFS and of StorageClasses set them."""

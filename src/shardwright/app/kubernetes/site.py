@@ -220,6 +220,7 @@ class PodSite(AssignsVolumes, ExposesServers, Heals):
         returned = skipped.returned(rollout.snapshot.pods.values())
         for pod in returned:
             self.session.stopping |= {*skipped.processes_of(Seat(pod.name, pod.node))}
+        self.session.announcements.give([*rollout.blueprint.classes.findings()])
         objects = PlaceForecast(namespace, (*map(restart_text, returned), *rollout.lines()))
         return (*self.platform.unready(), with_new_ca(self.session, self.platform, objects))
 

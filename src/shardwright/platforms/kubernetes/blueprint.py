@@ -21,6 +21,7 @@ from shardwright.platforms.kubernetes.pending_files import PendingFiles
 from shardwright.platforms.kubernetes.pod_names import pod_names, set_name
 from shardwright.platforms.kubernetes.pods import server_container
 from shardwright.platforms.kubernetes.snapshot import Snapshot
+from shardwright.platforms.kubernetes.storage_class import VolumeClasses, volume_classes
 from shardwright.platforms.kubernetes.volumes import adopting_pods, changed_claims, used_claims, with_volume_consent
 from shardwright.server.appendonly import appendonly_of
 from shardwright.spec.model import ClusterSpec
@@ -38,6 +39,7 @@ class Blueprint:
         members: the number of pods for each shard, with the surplus ones that may have data.
         appendonly: its present value, if the servers have to be switched; else empty.
         leaves_volume: see `manifests`.
+        classes: the StorageClasses of its claims.
         deployed_guard: the guard that stays if it is newer than ours.
         awaited: the pods that must run before the servers are changed.
         adopting: those that may take over the data of others.
@@ -53,6 +55,7 @@ class Blueprint:
     members: Mapping[str, int]
     appendonly: str
     leaves_volume: bool
+    classes: VolumeClasses
     deployed_guard: str
     awaited: Sequence[str]
     adopting: Sequence[str]
@@ -75,6 +78,7 @@ class Blueprint:
             certificates=None if has_user_secret else self.certificates,
             leaves_volume=self.leaves_volume,
             pending=pending,
+            claim_class=self.classes.for_new_claims,
         )
         return with_newer_guard(objects, self.deployed_guard)
 
@@ -102,6 +106,7 @@ def blueprint_of(
         members,
         "" if appendonly == appendonly_of(public_configuration(spec, processes)) else appendonly,
         leaves_volume=not directories or "/" in directories,
+        classes=volume_classes(spec, snapshot.sets.values(), snapshot.claims),
         deployed_guard=snapshot.files.get(GUARD, "") if keeps_newer_guard else "",
         awaited=awaited,
         adopting=adopting_pods(awaited, snapshot.pods, allowed),

@@ -54,6 +54,7 @@ class Manifest:
         text: the YAML.
         secret: whether the text must never be shown.
         volumes: size of the volumes that a StatefulSet claims. Kubernetes can't change it in an existing one.
+        storage_class: their class; empty for the default. None if they are directories, which shardwright creates.
         cluster: the cluster that it belongs to.
         exposes: the pod, or the cluster, to which this Service leads clients outside Kubernetes.
     """
@@ -63,6 +64,7 @@ class Manifest:
     text: str
     secret: bool = False
     volumes: str = ""
+    storage_class: str | None = None
     cluster: str = ""
     exposes: str = ""
 
@@ -84,6 +86,7 @@ def manifests(
     certificates: Certificates | None = None,
     leaves_volume: bool = True,
     pending: PendingFiles | None = None,
+    claim_class: str | None = None,
 ) -> tuple[Manifest, ...]:
     """The objects of a cluster, in the order in which they must be created.
 
@@ -97,12 +100,14 @@ def manifests(
         certificates: the certificate for the Secret that shardwright makes; None without TLS, or if the user makes it.
         leaves_volume: whether the containers work in ``/``, and not in the directory of their image.
         pending: keeps settings out of the ConfigMap.
+        claim_class: the StorageClass of new claims, empty for the default; None to use that of `spec`.
 
     Raises:
         SpecError: a patch is refused.
     """
     configurations = server_files(spec, processes, appendonly, pending)
-    made = tuple(_manifests(spec, processes, members, configurations, certificates, leaves_volume))
+    claim_class = pods_of(spec).storage_class if claim_class is None else claim_class
+    made = tuple(_manifests(spec, processes, members, configurations, certificates, leaves_volume, claim_class))
     texts = patched({(one.kind, one.name): one.text for one in made}, pods_of(spec).patches)
     return tuple(replace(one, text=texts.get((one.kind, one.name), one.text)) for one in made)
 
@@ -149,6 +154,7 @@ def _manifests(
     configurations: Mapping[str, str],
     certificates: Certificates | None,
     leaves_volume: bool,
+    claim_class: str,
 ) -> Iterator[Manifest]:
     kube, server = pods_of(spec), processes[0]
     _, secret = _configuration(spec, server)
@@ -179,10 +185,12 @@ def _manifests(
     yield _made("PodDisruptionBudget", spec.name, "disruption-budget", common)
     pod_values = {**common, **_pod(spec, kube, server), "has_secret": bool(secret or files)}
     pod_values["leaves_volume"] = leaves_volume
+    pod_values |= {"storage_class": claim_class, "default_class": not claim_class and kube.export is None}
+    storage_class = None if kube.export is not None or kube.local else claim_class
     for shard, count in members.items():
         values = {**pod_values, "set": set_name(spec.name, shard), "shard": shard, "members": count}
         made = _made("StatefulSet", set_name(spec.name, shard), "stateful-set", values)
-        yield replace(made, volumes="" if kube.empty_dir else kube.storage_size)
+        yield replace(made, volumes="" if kube.empty_dir else kube.storage_size, storage_class=storage_class)
 
 
 def _policies(cluster: str, kube: KubernetesSpec, common: Mapping[str, Any]) -> Iterator[Manifest]:
@@ -289,9 +297,7 @@ def _pod(spec: ClusterSpec, kube: KubernetesSpec, server: Process) -> dict[str, 
         "pod": kube.pod,
         "affinity": json.loads(kube.affinity),
         "resources": kube.resources,
-        "storage_class": kube.storage_class,
         "empty_dir": kube.empty_dir,
-        "default_class": not kube.storage_class and kube.export is None,
         "storage_size": kube.storage_size,
         "security": kube.security_context,
         "volume": VOLUME,

@@ -23,6 +23,7 @@ from shardwright.platforms.kubernetes.pod_names import declared_names, set_name,
 from shardwright.platforms.kubernetes.pods import Object, PodState
 from shardwright.platforms.kubernetes.pruning import missing_protection
 from shardwright.platforms.kubernetes.snapshot import Snapshot
+from shardwright.platforms.kubernetes.storage_class import VolumeClasses, class_of, volume_classes
 from shardwright.server.pending_settings import assumed_file
 from shardwright.spec.model import ClusterSpec
 from shardwright.spec.values.quantity import bytes_of_quantity
@@ -198,36 +199,37 @@ def growing_volumes(claims: Mapping[str, Object]) -> Iterator[Finding]:
             yield Finding("volume-growing", Severity.WARNING, name, text, hint)
 
 
-def needs_class(spec: ClusterSpec, claims: Mapping[str, Object]) -> bool:
+def needs_class(spec: ClusterSpec, claims: Mapping[str, Object], volumes: VolumeClasses) -> bool:
     """Whether `check_class` may have something to check."""
     kube = pods_of(spec)
     if kube.empty_dir or kube.export is not None or kube.made_class is not None:
         return False
-    return _lacks_claims(spec, claims) or bool(unseen_claims(claims))
+    return volumes.is_new or _lacks_claims(spec, claims) or bool(unseen_claims(claims))
 
 
 def check_class(spec: ClusterSpec, snapshot: Snapshot, allowed: Collection[str]) -> tuple[Finding, ...]:
-    """Check that the StorageClass exists and keeps the data: for missing claims, and for those that no deploy has seen.
+    """Check that the StorageClass exists and keeps the data: for future claims, and for those that no deploy has seen.
 
     Raises:
         PlanError: ``storage-class-missing``; or the class deletes data, and `allowed` lacks ``deletes-volumes``.
     """
-    kube, found, missing = pods_of(spec), snapshot.classes, _lacks_claims(spec, snapshot.claims)
+    found, volumes = snapshot.classes, volume_classes(spec, snapshot.sets.values(), snapshot.claims)
+    gets_claims = volumes.is_new or _lacks_claims(spec, snapshot.claims)
     unseen = [] if snapshot.predates_marks else unseen_claims(snapshot.claims)  # that version asked for the consent
-    if not needs_class(spec, snapshot.claims) or not (missing or unseen):
+    if not needs_class(spec, snapshot.claims, volumes) or not (gets_claims or unseen):
         return ()
     if found is None:
         text = "this user may not read StorageClasses, so this run can't check that the data is kept when a claim is deleted"
         hint = "give this user the ClusterRole that this command prints:  shardwright explain kubernetes-role"
         return (Finding("volumes-unknown", Severity.WARNING, spec.name, text, hint),)
     classes = {one["metadata"]["name"]: one for one in found}
-    new = kube.storage_class or _default_class(classes)
-    names = {new} if missing else set()
+    new = volumes.for_new_claims or _default_class(classes)
+    names = {new} if gets_claims else set()
     for claim in unseen:
         if not claim["spec"].get("volumeName"):
-            names.add(_class_of(claim) or new)
-        elif _class_of(claim) in classes:  # a volume that was made by hand needs no class
-            names.add(_class_of(claim))
+            names.add(class_of(claim) or new)
+        elif class_of(claim) in classes:  # a volume that was made by hand needs no class
+            names.add(class_of(claim))
     for name in sorted(names):
         _require_class(name, classes, allowed)
     return ()
@@ -235,8 +237,8 @@ def check_class(spec: ClusterSpec, snapshot: Snapshot, allowed: Collection[str])
 
 def unseen_claims(claims: Mapping[str, Object]) -> list[Object]:
     """The claims of a class that no deploy of this cluster has accepted."""
-    accepted = {_class_of(claim) for claim in claims.values() if MARK in labels_of(claim)}
-    return [claim for claim in claims.values() if _class_of(claim) not in accepted]
+    accepted = {class_of(claim) for claim in claims.values() if MARK in labels_of(claim)}
+    return [claim for claim in claims.values() if class_of(claim) not in accepted]
 
 
 def _lacks_claims(spec: ClusterSpec, claims: Collection[str]) -> bool:
@@ -246,7 +248,10 @@ def _lacks_claims(spec: ClusterSpec, claims: Collection[str]) -> bool:
 def _require_class(name: str, classes: Mapping[str, Object], allowed: Collection[str]) -> None:
     if name not in classes:
         text = f"there is no StorageClass {name}" if name else "there is no default StorageClass"
-        hint = "write one that exists in kubernetes.storage.storageClassName, or give a provisioner or an NFS export"
+        hint = (
+            "write one that exists in kubernetes.storage.storageClassName, or give a provisioner or an NFS export. "
+            "If the cluster has volumes, try that class first:  shardwright explain storage-class"
+        )
         raise PlanError("storage-class-missing", f"{text}; there are: {', '.join(classes) or 'none'}", hint=hint)
     if classes[name].get("reclaimPolicy", "Delete") == "Delete":
         text = f"StorageClass {name} deletes a volume with its data when its claim or the namespace is deleted"
@@ -260,10 +265,6 @@ def _requested(claim: Object) -> str:
 
 def _capacity(claim: Object) -> str:
     return str(((claim.get("status") or {}).get("capacity") or {}).get("storage", ""))
-
-
-def _class_of(claim: Object) -> str:
-    return str(claim["spec"].get("storageClassName") or "")
 
 
 def _default_class(classes: Mapping[str, Object]) -> str:

@@ -84,6 +84,7 @@ from shardwright.platforms.kubernetes.pod_names import declared_names, declared_
 from shardwright.platforms.kubernetes.pod_requests import request_findings
 from shardwright.platforms.kubernetes.pods import PodState
 from shardwright.platforms.kubernetes.snapshot import Snapshot
+from shardwright.platforms.kubernetes.storage_class import volume_classes
 from shardwright.platforms.kubernetes.terminating_claims import terminating_findings
 from shardwright.platforms.kubernetes.volumes import (
     growing_volumes,
@@ -319,12 +320,13 @@ class KubernetesPlatform:
     def findings(self) -> Iterable[Finding]:
         """See `Platform.findings`."""
         claims = read_claims(self.api, self.spec)
-        sizes = (*growing_volumes(claims), *larger_claims(self.spec, claims))
+        classes = volume_classes(self.spec, read_objects(self.api, "StatefulSet", self.spec.name), claims)
+        volumes = (*growing_volumes(claims), *larger_claims(self.spec, claims), *classes.findings())
         unknown = (*unconfirmed_files(self.journal.refreshed), *unchecked_nodes(self.spec))
         clients = fitted_policies(self.spec, read_policies(self.api)).findings
         of_deploy = (*self.deploy.rollout.findings, *self.deploy.untried) if self.deploy is not None else ()
         modules = unloaded_findings(self.spec, pods_of(self.spec).image)
-        return (*self._failing(), *self.places.findings, *of_deploy, *sizes, *unknown, *clients, *modules)
+        return (*self._failing(), *self.places.findings, *of_deploy, *volumes, *unknown, *clients, *modules)
 
     def silence_causes(self, names: Collection[str]) -> list[Finding]:
         """See `Platform.silence_causes`."""
@@ -398,6 +400,7 @@ class KubernetesPlatform:
         rows += surplus_drift(self.api, self.spec)
         rows += added_fields(self.api, blueprint.final)
         rows += blueprint.policies.drift()
+        rows += blueprint.classes.drift()
         rows += pod_drift(self.api, self.spec, self._failing())
         nodes = self.unready()
         seen = nodes and not any(node.unseen for node in nodes)

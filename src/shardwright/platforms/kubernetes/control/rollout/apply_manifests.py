@@ -13,17 +13,17 @@ from typing import Any
 
 from shardwright.errors import PlanError, ShardwrightError
 from shardwright.model.hazard_kind import HazardKind
+from shardwright.platforms.kubernetes.claim_templates import claim_changes, without_claim_changes
 from shardwright.platforms.kubernetes.control.client.api import MANAGER, Api, Object, Status
 from shardwright.platforms.kubernetes.control.own_objects import protect_objects
 from shardwright.platforms.kubernetes.control.pods.stale_containers import same_data_note
 from shardwright.platforms.kubernetes.control.storage.volumes import release_set
-from shardwright.platforms.kubernetes.differences import FieldChange, differences
+from shardwright.platforms.kubernetes.differences import differences
 from shardwright.platforms.kubernetes.manifests import Manifest
 from shardwright.platforms.kubernetes.object_changes import CLAIM, UNPROTECTED, DryRun, ObjectChange, error_of
 from shardwright.platforms.kubernetes.ownership import MANAGED_BY, MARK, labels_of, owner, with_labels_of
 from shardwright.platforms.kubernetes.pruning import PROTECTION, SYNC_OPTIONS, missing_protection, with_first_protection
 from shardwright.ports import Clock
-from shardwright.spec.values.quantity import bytes_of_quantity
 
 _PROTECTION_FIELDS = frozenset(f".metadata.annotations.{name}" for name in PROTECTION)
 
@@ -91,16 +91,15 @@ def _write(api: Api, change: ObjectChange, *, force: bool) -> None:
 
 
 def as_applied(api: Api, manifest: Manifest, found: Object | None, *, force: bool) -> Object:
-    """What an apply would make of the object `found`, except for the size of volumes. For errors, see `compare`."""
+    """What an apply would make of the object `found`, except for its `claim_changes`. For errors, see `compare`."""
     manifest = with_labels_of(found, manifest)
-    return _apply(api, _claiming(manifest, _other_size(manifest, found)), dry=True, force=force)
+    return _apply(api, without_claim_changes(manifest, found), dry=True, force=force)
 
 
 def _dry_run(api: Api, manifest: Manifest, force: bool) -> DryRun:
     try:
         found = api.get(manifest.kind, manifest.name)
         _require_ours(manifest, found, api.namespace)
-        size = _other_size(manifest, found)
         wanted = as_applied(api, manifest, found, force=force)
     except ShardwrightError as error:
         if error.code == HazardKind.TAKES_OVER_FIELDS and not force:  # a preview shows what the consent would change
@@ -112,9 +111,9 @@ def _dry_run(api: Api, manifest: Manifest, force: bool) -> DryRun:
     fields = differences(found, wanted)
     if missing_protection(wanted):
         fields = (*fields, UNPROTECTED)
-    if size:
-        fields = (*fields, FieldChange("size of volumes", size, manifest.volumes))
-    change = ObjectChange(with_labels_of(found, manifest), fields, bool(size)) if fields else None
+    of_claims = claim_changes(manifest, found)
+    fields = (*fields, *of_claims)
+    change = ObjectChange(with_labels_of(found, manifest), fields, bool(of_claims)) if fields else None
     return DryRun(change, template=template)
 
 
@@ -139,23 +138,6 @@ def _object_refusal(code: str, manifest: Manifest, words: str, hint: str) -> Pla
     """An error about an object, whose name `words` follow. Each pod has a Service, so one of these stands for all."""
     reason = words if manifest.kind == "Service" else ""
     return PlanError(code, f"{manifest}{words}", hint=hint, reason=reason)
-
-
-def _other_size(manifest: Manifest, found: Mapping[str, Any] | None) -> str:
-    """The size of the volumes in an existing StatefulSet; empty if it is the wanted size."""
-    if not manifest.volumes or found is None:
-        return ""
-    templates = found.get("spec", {}).get("volumeClaimTemplates") or ()
-    sizes = [str(one["spec"]["resources"]["requests"]["storage"]) for one in templates]
-    return next((size for size in sizes if bytes_of_quantity(size) != bytes_of_quantity(manifest.volumes)), "")
-
-
-def _claiming(manifest: Manifest, size: str) -> Manifest:
-    """The StatefulSet with volumes of another `size`, which is the last value in the text."""
-    if not size:
-        return manifest
-    before, _, after = manifest.text.rpartition(manifest.volumes)
-    return replace(manifest, text=f"{before}{size}{after}")
 
 
 def _apply(api: Api, manifest: Manifest, *, dry: bool, force: bool) -> Object:
@@ -183,7 +165,7 @@ def _apply(api: Api, manifest: Manifest, *, dry: bool, force: bool) -> Object:
         if any(cause.get("field") == "spec.volumeClaimTemplates" for cause in causes):
             text = f"{manifest}: cluster.yml asks for another kind of volumes, and Kubernetes can't change them"
             hint = (
-                "set kubernetes.storage back (for the default class: storageClassName: ''); or "
+                "set kubernetes.storage back; or "
                 "rebuild from a backup:  shardwright explain deploying: Changes that need downtime"
             )
             raise PlanError("volumes-changed", text, hint=hint) from None

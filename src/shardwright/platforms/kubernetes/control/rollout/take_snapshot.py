@@ -60,7 +60,7 @@ def completed(api: Api, snapshot: Snapshot, blueprint: Blueprint, allowed: Colle
         templates=read_templates(api, spec.name) if pods and (has_changes or has_old_pods) else {},
         lost=lost_members(api, spec, pods, claims, allowed),
         surplus_services=surplus_services(api, spec),
-        classes=if_allowed(lambda: api.objects("StorageClass")) if needs_class(spec, claims) else (),
+        classes=if_allowed(lambda: api.objects("StorageClass")) if needs_class(spec, claims, blueprint.classes) else (),
         limit_ranges=() if pods_of(spec).memory else if_allowed(lambda: api.objects("LimitRange")) or (),
         other_namespaces=_other_namespaces(api, spec, of_chart=of_chart) if is_new else {},
         trusted_cas=_trusted_cas(api, snapshot) if blueprint.certificates is not None else (),
