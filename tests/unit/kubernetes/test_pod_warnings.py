@@ -11,7 +11,7 @@ from shardwright.errors import PlanError, ServersSilent
 from shardwright.model.report import Finding, Severity
 from shardwright.platforms.kubernetes.control.pods.pod_ends import PodEnds
 from shardwright.platforms.kubernetes.pod_requests import request_findings
-from shardwright.platforms.kubernetes.pods import pod_state
+from shardwright.platforms.kubernetes.pods import last_warnings, pod_state
 from shardwright.spec.load import loads
 
 RUNNING = {"running": {}}
@@ -83,3 +83,13 @@ def test_an_error_suspects_the_network_only_of_servers_without_a_cause(silent, h
     error = ServersSilent("no answer", len(silent), 6, hint="network", unreached=silent)
     add_silence_causes(SimpleNamespace(silence_causes=lambda _: [cause]), error)
     assert (error.message, error.hint) == ("no answer\na: waits", hint)
+
+
+@pytest.mark.parametrize(
+    ("error", "refused"), [("pvc data-cache-server-0 is being deleted", []), ("exceeded quota: pods", ["FailedCreate"])]
+)
+def test_a_claim_that_ends_with_its_pod_is_no_refusal_of_the_next_pod(error, refused):
+    message = f"Create Pod cache-server-0 in StatefulSet cache-server failed error: {error}"
+    event = {"type": "Warning", "reason": "FailedCreate", "message": message, "metadata": {}}
+    event["involvedObject"] = {"name": "cache-server", "uid": "u"}
+    assert [reason for name, (reason, _) in last_warnings([event]).items() if name == "cache-server"] == refused

@@ -41,7 +41,8 @@ SLOW = {
     "FailedMount": "fix the reported problem: the server, its export or the pod's directory there",
     "FailedAttachVolume": "check the volume in the message: kubectl get pv",
     "Terminating": "check that its node is Ready: kubectl get nodes; if the node is gone for good, delete its Node object",
-    "ProvisioningFailed": "see the StorageClass: kubernetes.storage.storageClassName",
+    "ProvisioningFailed": "see the StorageClass: kubernetes.storage.storageClassName; a claim keeps its class, so after a "
+    "change, delete the claim that is still Pending, and its pod",
     "FailedBinding": "see the volume and its claim: kubectl get pv,pvc",
 }
 """Reasons that may go away by themselves, and what to check if they don't."""
@@ -54,6 +55,7 @@ _VOLUME_ELSEWHERE = (
     "it, set kubernetes.retireAfter; if it is dead, give it the taint node.kubernetes.io/out-of-service. A deploy with the "
     "ClusterRole (clusterRole: true in Helm) then replaces the volume"
 )
+_CLAIM_ENDS = re.compile(r"pvc \S+ is being deleted")
 _COMPUTE_RULE = re.compile(
     r"failed quota: .* must specify|exceeded quota: .*\b(cpu|memory|ephemeral-storage)="
     r"|(usage|ratio) per (Container|Pod)|must be less than or equal to \S+ limit"
@@ -278,7 +280,9 @@ def last_warnings(events: Iterable[Object]) -> dict[str, tuple[str, str]]:
     """
     found: dict[str, tuple[str, str]] = {}
     for event in sorted(events, key=_when):
-        if event.get("type") == "Warning":
+        # A StatefulSet reports a claim that ends with its pod like a refusal, but then makes both again.
+        awaits_claim = event.get("reason") == "FailedCreate" and _CLAIM_ENDS.search(event.get("message") or "")
+        if event.get("type") == "Warning" and not awaits_claim:
             about, said = event["involvedObject"], (event.get("reason") or "", _in_short(event.get("message") or ""))
             found |= dict.fromkeys((about.get("uid", ""), about["name"]), said)
     return found
