@@ -103,6 +103,12 @@ patches: [{kind: Pod, spec: {containers: [{name: server, livenessProbe: null}]}}
     assert (spec["canary"], spec["replicas"]) == (False, 0)
 
 
+@pytest.mark.parametrize("most", [4, "34%"])
+def test_the_size_of_waves_reaches_the_reconciler(render, most) -> None:
+    objects = render(yaml.safe_dump({"cluster": {"max_unavailable": most}}))
+    assert yaml.safe_load(objects["ConfigMap"]["data"]["cluster.yml"])["max_unavailable"] == most
+
+
 def test_under_default_deny_the_reconciler_reaches_only_what_it_needs(render, tmp_path: Path) -> None:
     monitoring = "{namespaceSelector: {matchLabels: {kubernetes.io/metadata.name: monitoring}}}"
     objects = render(

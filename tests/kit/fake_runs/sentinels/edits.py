@@ -30,6 +30,7 @@ def environment_of(fields: Fields) -> Environment:
 
 
 _WITNESS = {"name": "h3", "address": "192.0.2.3", "instances": 0}
+_FIVE = {"hosts": hosts(5, 1), "replicas": 4, "sentinel": {**SENTINELS["sentinel"], "count": 5}}
 _AS_IN_CLUSTERS = (
     *("live setting", "rejected setting", "setting for the start", "newer version", "restart", "reboot"),
     *("second password", "leaked password", "old password retired", "first password"),
@@ -46,9 +47,8 @@ _WITH_SENTINELS = {
     "other primary": Edit(request=Request(Command.DEPLOY, primary="h2:7001")),
     "more replicas": Edit(change={"hosts": hosts(4, 1), "replicas": 3}, reverts=False),
     "fewer replicas": Edit({"hosts": hosts(4, 1), "replicas": 3}, {"hosts": hosts(4, 1, leaving=4), "replicas": 2}),
-    "more Sentinels": Edit(
-        change={"hosts": hosts(5, 1), "replicas": 4, "sentinel": {**SENTINELS["sentinel"], "count": 5}}, reverts=False
-    ),
+    "more Sentinels": Edit(change=_FIVE, reverts=False),
+    "restart in waves": Edit({**_FIVE, "max_unavailable": 2}, request=Request(Command.RESTART)),
     "restart with one replica": Edit(
         {"replicas": 1, "hosts": [*hosts(2, 1), _WITNESS]}, request=Request(Command.RESTART)
     ),
