@@ -163,11 +163,15 @@ def test_the_reconciler_goes_on_and_a_shard_moves_only_with_a_replica(kubernetes
             assert reader.deleted_claims() == []
 
             edit(with_class(reader.new))
+            pods.kubectl("annotate", "configmap", "cache-status", "shardwright/paused=true")
+            reconciler.until(lambda: reconciler.status()["phase"] == "Paused", "the pause")
             reader.follows(MOVE)
             assert [*reader.claims().values()] == [reader.new] * 6
-            status = edit(alone, with_class(reader.new))
-            assert "volumes-changed" not in status.get("warnings", "")
-        assert sum(server.dbsize() for server in pods.clients()) == len(keys)
+            with reconciler.next_proof():
+                pods.kubectl("annotate", "configmap", "cache-status", "shardwright/paused-")
+            reconciler.until(lambda: "volumes-changed" not in reconciler.status().get("warnings", ""), "no warning")
+        servers = pods.clients()
+        wait_for(lambda: sum(server.dbsize() for server in servers) == 2 * len(keys), "two copies of each key")
 
 
 def test_the_only_copy_is_deleted_only_after_it_was_copied(kubernetes, tmp_path):
