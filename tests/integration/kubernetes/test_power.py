@@ -2,6 +2,7 @@
 
 import json
 import os
+import re
 from contextlib import contextmanager
 
 import pytest
@@ -117,6 +118,46 @@ def test_a_replica_without_a_volume_leaves_the_next_one_its_node(pods):
             pods.kubectl("delete", "pvc", "data-cache-server-0")
             does(pods, "start")
         assert ha.primary() == "cache-server-2"
+
+
+def test_a_deploy_after_a_removal_leaves_each_volume_its_node(pods):
+    """It creates all pods at once."""
+    pods.write(MODE)
+    with SentinelPods(pods).resolving() as ha:
+        ha.deploy("--primary", "cache-server-2")
+        ha.at("cache-server-2").set("kept", "1")
+        before = nodes(pods)
+        with avoided(pods, "cache-server-0"):
+            does(pods, "remove", "--allow=stops-servers")
+            pods.kubectl("delete", "pvc", "data-cache-server-0")
+            ha.deploy()
+        assert nodes(pods) == before
+        assert [ha.at(name).dbsize() for name in ha.names] == [1, 1, 1]
+        assert "-disk-" not in pods.kubectl("get", "statefulsets,pods", "--output=name")
+
+
+def nodes(pods):
+    found = json.loads(pods.kubectl("get", "pods", "--selector=shardwright/shard", "--output=json"))["items"]
+    return {pod["metadata"]["name"]: pod["spec"].get("nodeName") for pod in found}
+
+
+def test_the_reconciler_undoes_a_scaling_to_zero_and_names_the_command_that_holds(pods):
+    pods.write((MODE[0], "mode: standalone"))
+    with reconciler_of(pods) as reconciler:
+        reconciler.start()
+        reconciler.until_ready()
+        with reconciler.next_proof():
+            pods.kubectl("scale", "statefulset", "cache-server", "--replicas=0")
+            reconciler.until(lambda: "ScaledDown" in reconciler.events(), "the Event")
+        assert len(pods.uids()) == 1
+        events = reconciler.events()
+        assert "shardwright/paused=true" in events
+        (options,) = re.findall(r"shardwright stop \. (.*?)  ", events)
+
+        does(pods, "stop", *options.split())
+        assert reconciler.until_phase("Blocked")["code"] == "deployment-stopped"
+        assert pods.uids() == set()
+        assert reconciler.events().count("ScaledDown") == 1
 
 
 def test_an_interrupted_stop_starts_the_pods_again_and_status_names_a_killed_one(pods):

@@ -2,10 +2,12 @@
 
 import pytest
 from tests.kit.fake_cluster.clock import VirtualClock
+from tests.kit.fake_kubernetes.runs import deployed
 from tests.kit.kubernetes.api_server import api_server
 from tests.unit.kubernetes.deployments import POD, environment
 
 from shardwright.model.progress import no_progress
+from shardwright.model.run import Command
 from shardwright.platforms.kubernetes.control.client.api import Api
 from shardwright.platforms.kubernetes.control.rollout.reserved_nodes import NodeReservations
 from shardwright.platforms.kubernetes.differences import FieldChange
@@ -56,3 +58,25 @@ def test_a_volume_without_a_pod_keeps_its_node_while_a_pod_without_a_volume_is_m
         with NodeReservations(Api(there.login, "", clock), clock, known.spec, no_progress).for_changes(changes):
             assert [reservation(one) for one in disk_sets()] == wanted
         assert disk_sets() == []
+
+
+@pytest.mark.parametrize("verb", ["deploy", "reconcile"])
+def test_a_deploy_after_a_removal_holds_the_nodes_while_it_creates_the_pods(verb):
+    deployment = deployed("sentinel")
+    api, emptied = deployment.api, deployment.kubernetes.replica()
+    others = deployment.kubernetes.members.keys() - {emptied}
+    deployment.run(Command.REMOVE, allow=("stops-servers",))
+    deployment.clock.sleep(5)
+    api.delete("PersistentVolumeClaim", f"data-{emptied}")
+    deployment.clock.sleep(5)
+    sets_at_creation = {}
+
+    def note_sets():
+        if not sets_at_creation and "cache-server" in api.objects["StatefulSet"]:
+            sets_at_creation.update(api.objects["StatefulSet"])
+
+    deployment.after_effect = note_sets
+    getattr(deployment, verb)()
+    held = [reservation(one) for name, one in sets_at_creation.items() if name != "cache-server"]
+    assert sorted(held) == [(f"data-{name}", [emptied]) for name in sorted(others)]
+    assert [*api.objects["StatefulSet"]] == ["cache-server"]
