@@ -61,15 +61,10 @@ def test_a_deploy_that_is_killed_without_stateful_sets_is_finished_by_the_next()
     deployment = deployed("cluster")
     pods = ids(deployment, "Pod")
     pass_trial(deployment)
-
-    def kill():
-        if not deployment.api.objects["StatefulSet"]:
-            raise Killed
-
-    deployment.after_effect = kill
+    deployment.is_killed = lambda: not deployment.api.objects["StatefulSet"]
     with pytest.raises(Killed):
         deployment.deploy(FAST)
-    deployment.after_effect = tuple
+    deployment.is_killed = bool
     deployment.clock.sleep(600)  # its lock expires
     assert deployment.deploy(FAST).report.healthy
     assert classes_of_sets(deployment) == {"fast"}

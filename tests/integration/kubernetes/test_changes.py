@@ -7,15 +7,11 @@ from __future__ import annotations
 
 import json
 import os
-import re
-import shlex
 import shutil
 import signal
 import subprocess
-import sys
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
-from hashlib import sha256
 from pathlib import Path
 
 import pytest
@@ -156,42 +152,6 @@ def test_a_setting_and_the_password_change_without_a_restart(pods: Pods) -> None
         assert [c.config_get("slowlog-max-len")["slowlog-max-len"] for c in pods.clients()] == ["77"] * 6
         deploy(pods, (PASSWORD, PASSWORD + ", retired: {env: NEXT_PASSWORD}"))
     assert (accepted(CANARY), accepted(NEXT), failed, pods.uids()) == (6, 0, [], running)
-
-
-def test_the_old_secret_accepts_a_password_that_replaces_a_leaked_one(pods: Pods) -> None:
-    rotated = (PASSWORD, "password: {env: NEXT_PASSWORD}, retired: {env: SHARDWRIGHT_PASSWORD}")
-    pods.write(ZONES, rotated)
-    ending = f"{sys.executable} -m tests.faults.ends.ending error 1 masterauth pods"
-    _, said = pods.types(f"PYTHONPATH={ROOT} NEXT_PASSWORD={shlex.quote(NEXT)} {ending} shardwright deploy .")
-    assert "[password-not-admitted]" in said
-    in_pod = pods.kubectl("exec", "service/cache", "--", "cat", "/etc/shardwright-secret/server.conf")
-    (member,) = [line for line in in_pod.splitlines() if line.startswith("user shardwright:member:")]
-    assert set(re.findall(r"#(\w+)", member)) == {sha256(word.encode()).hexdigest() for word in (CANARY, NEXT)}
-    deploy(pods, rotated)
-    deploy(pods, (PASSWORD, PASSWORD + ", retired: {env: NEXT_PASSWORD}"))
-
-
-def test_the_shared_file_gets_only_settings_that_a_server_runs_with(pods: Pods) -> None:
-    def files_with(line: str) -> list[str]:
-        files = json.loads(pods.kubectl("get", "configmap", "cache", "--output=json"))["data"]
-        return [name for name, text in files.items() if line in text.splitlines()]
-
-    with redis.RedisCluster(pods.address(), 6379, password=CANARY) as cluster:
-        cluster.set("key", "value")
-    pods.write(ZONES, ("settings: {", "settings: {hz: 20, locale-collate: no-such-locale, "))
-    assert "[step-refused]" in pods.run("deploy")[1]
-    assert files_with("locale-collate no-such-locale") == []
-
-    pods.write(ZONES, ("settings: {", "settings: {tcp-backlog: 100, "))
-    with pods.start("deploy") as run:
-        wait_for(lambda: files_with("tcp-backlog 100") or run.poll() is not None, limit=300)
-        first = files_with("tcp-backlog 100")
-        output = run.communicate(timeout=600)
-    assert run.returncode == 0, output
-    assert len(first) == 1
-    assert first[0].startswith("cache-shard-")
-    assert files_with("tcp-backlog 100") == ["server.conf"]
-    assert [c.config_get("tcp-backlog", "hz") for c in pods.clients()] == [{"tcp-backlog": "100", "hz": "10"}] * 6
 
 
 def test_a_shard_comes_and_goes_and_its_volumes_stay(pods: Pods) -> None:

@@ -231,20 +231,19 @@ def test_a_lower_limit_follows_the_evictions_of_a_killed_run(pods, aof):
     assert cache.maxmemories() == {153}
 
 
-def test_the_hint_leads_out_if_a_pod_gets_the_lower_limit_too_early(pods):
+def test_a_pod_that_is_deleted_during_the_evictions_gets_the_old_limit(pods):
     cache = Cache(pods, "sentinel")
     cache.write(256)
     cache.deploy()
     cache.fill()
     cache.write(128)
-    cache.kill_deploy_after("PATCH */statefulsets/*", EVICTS)
+    cache.kill_deploy_after("*CONFIG SET maxmemory*", EVICTS)
     pods.kubectl("delete", "pod", "cache-server-2")
-    wait_for(lambda: "OOMKilled" in pods.kubectl("get", "pods", "--output=json"), limit=120)
-    assert "maxmemory: 76mb" in " ".join(pods.run("deploy", EVICTS)[1].split())
+    wait_for(lambda: len(pods.uids()) == 3, limit=60)
+    pods.kubectl("wait", "pod/cache-server-2", "--for=condition=Ready", "--timeout=55s")
+    assert {*cache.limits().values()} == {"256Mi"}
 
-    cache.write(256, "76mb")
     cache.deploy(EVICTS)
-    cache.write(128)
-    cache.deploy()
     assert {*cache.limits().values()} == {"128Mi"}
     assert cache.fewest_keys() > 6000
+    assert "OOMKilled" not in pods.kubectl("get", "pods", "--output=json")

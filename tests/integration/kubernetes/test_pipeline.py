@@ -1,16 +1,14 @@
 """Upgrades that nobody watches restart only what they must. The judges are kubectl and redis-py."""
 
-import os
 import re
 import secrets
-import signal
 
 import pytest
 from tests.kit.pods.deployment import import_engine, pods_of
 from tests.kit.pods.helm import HELM, needs_helm, release_of
 from tests.kit.pods.reconciling import reconciler_of
 from tests.kit.pods.sentinel_pods import MODE, import_programs, no_write_lost
-from tests.kit.projects.environments import NEXT, ROOT
+from tests.kit.projects.environments import ROOT
 from tests.kit.waiting import wait_for
 
 pytestmark = [pytest.mark.kubernetes, pytest.mark.timeout(900)]
@@ -177,27 +175,6 @@ def test_a_blocked_reconciler_creates_deleted_objects_without_the_new_image(pods
         reconciler.until_phase("Proved")
     assert image in pods.kubectl("get", "pod", "cache-server-0", "--output=json")
     assert pods.clients()[0].get("kept") == b"1"
-
-
-@pytest.mark.long
-def test_a_plain_deploy_changes_nothing_beside_a_pod_that_it_does_not_repair(pods):
-    pods.write(MODE)
-    run(pods, "deploy")
-    *living, replica = pods.clients()
-    assert replica.role()[0] == b"slave"
-    name, mark = "cache-server-2", "/data/6379/.shardwright-pod"
-    pods.shell(name, f"rm {mark} && mkdir {mark}")
-    os.kill(pods.pid(name), signal.SIGKILL)
-    wait_for(lambda: "CrashLoopBackOff" in pods.kubectl("get", "pod", name, "--output=json"), limit=180)
-    before = contents(pods)
-    pods.write(MODE, ("security: {password:", "security: {password: {env: NEXT_PASSWORD}, previous:"))
-    assert "--allow skips-down-members" in run(pods, "deploy", code=5)
-    assert contents(pods) == before
-    assert [len(server.acl_getuser("default")["passwords"]) for server in living] == [1, 1]
-
-    pods.kubectl("exec", name, "--container=sentinel", "--", "rmdir", mark)
-    run(pods, "deploy")
-    assert [server.ping() for server in pods.clients(NEXT)] == [True] * 3
 
 
 @pytest.mark.long

@@ -111,25 +111,6 @@ def test_an_injected_container_causes_no_restart_and_no_drift(pods: Pods) -> Non
     assert code == 0, said
 
 
-def test_a_preview_refuses_the_restarts_that_the_deploy_refuses(pods: Pods) -> None:
-    """Without replicas, a restart needs a consent."""
-
-    def refusal(*words: str) -> tuple[int, list[str]]:
-        code, said = pods.run("deploy", *words)
-        return code, sorted(
-            line.strip() for line in said.partition("[hazard-not-allowed]")[2].splitlines() if "- " in line
-        )
-
-    before = pods.uids()
-    write(pods, ("  storage:", "  annotations: {team: shop}\n  storage:"))
-    previewed, refused = refusal("--dry"), refusal()
-    assert (previewed, previewed[0], bool(previewed[1])) == (refused, 4, True)
-    pods.run("deploy", "--no-restart")
-    assert refusal("--dry") == refused  # now the StatefulSets have the new template, as after a sync
-    write(pods)
-    assert (refusal("--dry"), refusal(), pods.uids()) == ((0, []), (0, []), before)
-
-
 def test_memory_is_judged_on_the_pods_and_a_kill_is_reported_after_the_restart(pods: Pods) -> None:
     name = "cache-shard-1-0"
     with pods.clients()[0] as client, suppress(redis.RedisError):

@@ -83,6 +83,11 @@ class FakeKubernetes:
         self.crashing.add(pod)
         self.clock.sleep(NOTICE)
 
+    def evict(self, pod: str) -> None:
+        """Delete a pod, as a drain does, and give the next one time to start."""
+        self.api.delete("Pod", pod)
+        self.clock.sleep(5)
+
     def replica(self) -> str:
         """The last pod that has one; else the only pod."""
         servers = {name: self.server(name) for name in self.members}
@@ -176,7 +181,8 @@ class FakeKubernetes:
                 for process in self.servers.processes_of(name).values():
                     self.servers.stop(process)
         for name, claim in [*self.api.objects[CLAIM].items()]:
-            if "deletionTimestamp" in claim["metadata"] and name.removeprefix("data-") not in pods:
+            is_in_use = pods.get(name.removeprefix("data-"), {}).get("spec", {}).get("nodeName")
+            if "deletionTimestamp" in claim["metadata"] and not is_in_use:
                 self.api.remove(CLAIM, name)
 
     def _control(self, stateful_set: dict) -> None:
@@ -213,6 +219,8 @@ class FakeKubernetes:
         api, shard = self.api, pod["metadata"]["labels"].get(SHARD)
         claim = api.objects[CLAIM].get(f"data-{name}")
         volume = claim["spec"].get("volumeName") if claim else None
+        if shard and not claim and any("persistentVolumeClaim" in one for one in pod["spec"]["volumes"]):
+            return
         placed = [(one["spec"].get("nodeName"), one["metadata"]["labels"][SHARD]) for one in self.members.values()]
         free = [node for node in self._working_nodes if (node, shard) not in placed]
         if volume:

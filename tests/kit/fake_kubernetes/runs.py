@@ -63,7 +63,8 @@ class Deployment:
 
     Attributes:
         fields: its cluster.yml.
-        after_effect: is called after each write to the API, and each change of a server. It may raise `Killed`.
+        judge: is called after each effect: a write to the API, or a change of a server.
+        is_killed: is asked after each effect whether the run ends there, with `Killed`.
         fault: may answer a request with a status code, in place of the API.
         warnings: those of all runs.
     """
@@ -72,7 +73,8 @@ class Deployment:
         self.mode, self.fields = mode, merged(SPEC | MODES[mode], edit or {})
         self.kubernetes = FakeKubernetes(sharded=mode == "cluster")
         self.api, self.clock = self.kubernetes.api, self.kubernetes.clock
-        self.after_effect: Callable[[], object] = tuple
+        self.judge: Callable[[], object] = tuple
+        self.is_killed: Callable[[], bool] = bool
         self.fault: Callable[[str, str], int | None] | None = None
         self.warnings: list[str] = []
 
@@ -112,11 +114,10 @@ class Deployment:
                 raise Killed
 
         def after_effect() -> None:
-            try:
-                self.after_effect()
-            except Killed:
+            self.judge()
+            if self.is_killed():
                 is_killed.append(True)
-                raise
+                raise Killed
 
         def exchange(api: Api, _login: Login, method: str, target: str, body: bytes, content_type: str) -> Reply:
             require_life()

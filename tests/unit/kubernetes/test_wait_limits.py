@@ -22,6 +22,8 @@ from shardwright.platforms.kubernetes.control.pods.watch_pods import FirstStarts
 from shardwright.platforms.kubernetes.control.rollout.try_modules import _await_result
 from shardwright.platforms.kubernetes.control.storage.disk_pods import DiskPods, end_disk_pods
 from shardwright.platforms.kubernetes.control.storage.volumes import GONE_LIMIT, release_set
+from shardwright.platforms.kubernetes.manifests import Manifest
+from shardwright.platforms.kubernetes.object_changes import ObjectChange
 from shardwright.platforms.kubernetes.ownership import MARK
 
 SPEC = SimpleNamespace(name="cache")
@@ -169,8 +171,11 @@ def test_a_disk_pod_that_is_needed_waits_out_what_is_temporary(reason, needed, l
 )
 def test_a_run_waits_only_for_a_copy_that_may_lead_and_only_once(ready, record, options, waits):
     spec = SimpleNamespace(replicas=1, kubernetes=SimpleNamespace(nodes=()))
-    platform = SimpleNamespace(api=None, spec=spec, key_records=lambda: [record])
-    volumes = Volumes(platform, None, {"one-1": SimpleNamespace(ready=ready, leaving=False)}, **options)
+    changes = [ObjectChange(Manifest("StatefulSet", name, ""), ("image",)) for name in options.get("changing", ())]
+    deploy = SimpleNamespace(rollout=SimpleNamespace(changes=changes))
+    platform = SimpleNamespace(api=None, spec=spec, key_records=lambda: [record], deploy=deploy)
+    pods = {"one-1": SimpleNamespace(ready=ready, leaving=False)}
+    volumes = Volumes(platform, None, missed=options.get("missed", set()), _pods=pods)
     assert bool(volumes._worth_waiting(["one-0"])) == waits
 
 
@@ -206,7 +211,7 @@ def test_only_the_volume_of_a_silent_and_deleted_pod_is_read_after_a_wait(delete
     pod["metadata"] |= {"deletionTimestamp": "2026-01-01T00:00:00Z"} if deleted else {}
     api = FrozenApi("Pod", Pod=[pod])
     platform = SimpleNamespace(api=api, clock=api.clock, spec=SPEC)
-    volumes = Volumes(platform, SimpleNamespace(progress=no_progress), read_pods(api, "cache"))
+    volumes = Volumes(platform, SimpleNamespace(progress=no_progress), _pods=read_pods(api, "cache"))
     volumes._await_deleted(["one-0"] if silent else [])
     assert api.clock.now() == pytest.approx(seconds, abs=0.3)
 

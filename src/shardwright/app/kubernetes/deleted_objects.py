@@ -39,7 +39,8 @@ class DeletedObjects:
             for one in changes
             if not one.fields and one.manifest.kind == "Service" and one.manifest.name in running
         }
-        if not services or all(one.manifest.kind != "StatefulSet" for one in changes):
+        changes_servers = self.rollout.rewrites_servers or any(one.manifest.kind == "StatefulSet" for one in changes)
+        if not services or not changes_servers:
             return False
         platform.writer.apply([*services.values()])
         self.session.find_servers()

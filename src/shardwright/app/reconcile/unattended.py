@@ -28,9 +28,11 @@ from shardwright.model.run import Command
 from shardwright.platforms.kubernetes.control.client.api import Api
 from shardwright.platforms.kubernetes.control.platform import KubernetesPlatform
 from shardwright.platforms.kubernetes.control.pods.watch_pods import read_pods
+from shardwright.platforms.kubernetes.control.records.password_record import deployed_users
 from shardwright.platforms.kubernetes.control.storage.unreached_data import silent_pods
 from shardwright.platforms.kubernetes.control.storage.volumes import read_claims
 from shardwright.platforms.kubernetes.pod_names import declared_seats
+from shardwright.server.config_lines import values_of
 from shardwright.spec.model import ClusterSpec
 
 REPAIR_EVERY = 10.0
@@ -124,21 +126,40 @@ class _UnattendedDeploy(Deploy):
         if not isinstance(healing, PodHealing):  # there is no plan
             return
         repairs, is_refused = healing.rollout.repairs, bool(healing.rollout.refusals)
-        if is_refused:  # the inspection has ended the run, before the stages that repair
+        takes_new_files = not is_refused and self.files_refused is False
+        if is_refused:
             self.repairs.follow_new_ca()
-            with self._warning_of("the replacement of lost members has failed", but=error):
-                if repairs.replaces_members and (healing.has_lost_members or repairs.objects):
-                    super().survey()
-                    self.replace_lost_members()
+        with self._warning_of("the replacement of lost members has failed", but=error):
+            has_old_password = repairs.reaches_servers and self._use_deployed_password()
+            # Only then has the deploy not come through these two stages, or could not log in.
+            has_missed_stages = is_refused or has_old_password
+            if has_missed_stages and repairs.replaces_members and (healing.has_lost_members or repairs.objects):
+                super().survey()
+                self.replace_lost_members()
+        # No server may start while the user has to choose its copy, or while older files have to go aside.
+        is_decided = self.recovery.plan.refusal is None
+        may_start = is_decided and not any(one.aside or one.is_pending for one in self.recoveries)
         with self._warning_of("a deleted object was not created again", but=error):
             self.session.require_lock()
-            takes_new_files = not is_refused and self.files_refused is False
             healing.deleted_objects.restore(
-                with_sets=self.recovery.plan.refusal is None,  # else the user has to choose the copy that starts
+                with_sets=may_start,
                 before_new_secret=self.prepare_running_servers if takes_new_files else None,
             )
         if repairs.reaches_servers and (is_refused or leave_servers_in_reach(error.parts)):
-            self.repairs.make(is_blocked=self.recovery.plan.refusal is None)
+            self.repairs.make(is_blocked=is_decided)
+
+    def _use_deployed_password(self) -> bool:
+        """If a new password waits with the edit, go on with the old one. Returns whether it does."""
+        environment = self.session.environment
+        spec, security = environment.spec, environment.spec.security
+        earlier = [password for password in (security.previous, security.retired) if password is not None]
+        deployed = values_of(deployed_users(self.api, spec.name)).get("requirepass") if earlier else None
+        for password in earlier:
+            if password.reveal() == deployed:
+                security = replace(security, password=password, previous=None, retired=None)
+                self.session.site.use(replace(environment, spec=replace(spec, security=security)))
+                return True
+        return False
 
     @contextmanager
     def _warning_of(self, text: str, *, but: ShardwrightError) -> Iterator[None]:

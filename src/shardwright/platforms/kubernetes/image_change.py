@@ -7,13 +7,15 @@ that restarts with such an image shows whether it works.
 from __future__ import annotations
 
 import re
-from collections.abc import Collection
+from collections.abc import Collection, Iterable
 
-from shardwright.engines import Version, blocked
+from shardwright.engines import Version, blocked, check_setting, engine_of
+from shardwright.engines.settings import UNCHECKED
 from shardwright.engines.upgrade_paths import product_switch
 from shardwright.errors import PlanError
 from shardwright.model.consent import missing_consent
 from shardwright.platforms.kubernetes.pods import PodState
+from shardwright.spec.model import ClusterSpec
 
 _NAMED = re.compile(r"(?:^|/)(redis|valkey):v?((?:[6-9]|[1-9]\d)\.\d+)\b")
 
@@ -21,6 +23,23 @@ _NAMED = re.compile(r"(?:^|/)(redis|valkey):v?((?:[6-9]|[1-9]\d)\.\d+)\b")
 def version_of_image(image: str) -> Version | None:
     """The release series in the name of an image; None if it has none."""
     return Version.parse(named[2]) if (named := _NAMED.search(image)) else None
+
+
+def unknown_settings(spec: ClusterSpec, pods: Iterable[PodState]) -> dict[str, frozenset[str]]:
+    """For each pod with another image than `spec`, the settings with which its server would not start, if any."""
+    assert spec.kubernetes is not None
+    unknown = {}
+    for pod in pods:
+        named = _NAMED.search(pod.image)
+        if named is None or pod.leaving or pod.has_image(spec.kubernetes.image):
+            continue
+        engine, version, names = engine_of(named[1]), Version.parse(named[2]), set()
+        for name, value in spec.settings:
+            if any(problem.code != UNCHECKED for problem in check_setting(engine, version, name, value)):
+                names.add(name.lower())
+        if names:
+            unknown[pod.name] = frozenset(names)
+    return unknown
 
 
 def refuse_image_change(pods: Collection[PodState], image: str, allowed: Collection[str]) -> None:

@@ -261,18 +261,20 @@ def _common(spec: ClusterSpec, kube: KubernetesSpec, server: Process) -> dict[st
 
 
 def script_values(spec: ClusterSpec) -> dict[str, object]:
-    """The values for the scripts that run in a pod."""
+    """The values for the scripts that run in a pod. While the product changes, some pods have the `other_product`."""
+    product = engine_of(spec.engine.product.value).product
     return {
         "host": "pod",
         "config_root": CONFIG,
         "data_root": VOLUME,
         "run_root": f"{VOLUME}/run",
-        "server": f"{engine_of(spec.engine.product.value).product}-server",
+        "server": f"{product}-server",
+        "other_product": "redis" if product == "valkey" else "valkey",
         "user": "",
         "tls": spec.tls is not None,
         "has_user_secret": spec.tls is not None and bool(spec.tls.secret),
         "tls_offset": 0,
-        "tls_client": f"{engine_of(spec.engine.product.value).product}-cli",
+        "tls_client": f"{product}-cli",
         "certificates": CERTIFICATES,
         "domain": service_domain(pods_of(spec).namespace),
         "bus_offset": spec.bus_offset,

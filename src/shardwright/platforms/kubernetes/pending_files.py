@@ -6,7 +6,8 @@ All pods share `server.conf`. So a pod that is to start with newer settings than
 
 from __future__ import annotations
 
-from dataclasses import replace
+from collections.abc import Mapping
+from dataclasses import field, replace
 
 from shardwright.engines import VersionRange, engine_of
 from shardwright.model.frozen import frozen
@@ -27,6 +28,7 @@ class PendingFiles:
         restarting: the pods that the plan restarts. They get all settings that are not `held`.
         taken: see `FileChange.text`.
         held: the settings that no file gets while a pod has too little memory for them.
+        unknown: see `unknown_settings`. These pods don't get them until they restart.
     """
 
     before: str
@@ -34,6 +36,7 @@ class PendingFiles:
     restarting: frozenset[str] = frozenset()
     taken: frozenset[str] | None = frozenset()
     held: frozenset[str] = frozenset()
+    unknown: Mapping[str, frozenset[str]] = field(default_factory=dict)
 
     def texts(self, spec: ClusterSpec, wanted: str) -> dict[str, str]:
         """The configuration files for the ConfigMap, by name."""
@@ -43,6 +46,9 @@ class PendingFiles:
         change = FileChange(self.before, wanted, engine, version, running=True, held=self.held)
         shared = change.text(self.taken)
         by_pod = dict.fromkeys(self.stopped, replace(change, running=False).text(self.taken))
+        for pod, names in self.unknown.items():
+            lines = by_pod.get(pod, shared).splitlines(keepends=True)
+            by_pod[pod] = "".join(line for line in lines if line.partition(" ")[0].lower() not in names)
         by_pod |= dict.fromkeys(self.restarting, change.text(None))
         own = {f"{pod}.conf": text for pod, text in sorted(by_pod.items()) if text != shared}
         # A comparison ignores surplus keys. By this line, any later run sees that it has to remove them.

@@ -18,11 +18,11 @@ from shardwright.platforms.kubernetes.blueprint import Blueprint
 from shardwright.platforms.kubernetes.coming_restarts import coming_restarts, restart_reason
 from shardwright.platforms.kubernetes.deployed_guard import way_back
 from shardwright.platforms.kubernetes.expose import KEY, refuse_old_engine, refuse_redirection
-from shardwright.platforms.kubernetes.image_change import refuse_image_change
+from shardwright.platforms.kubernetes.image_change import refuse_image_change, unknown_settings
 from shardwright.platforms.kubernetes.image_settings import rejected_by_version, with_new_settings
 from shardwright.platforms.kubernetes.lost_members import missing_fence
 from shardwright.platforms.kubernetes.manifests import pods_of, public_configuration, server_files
-from shardwright.platforms.kubernetes.memory_change import fitted_to_limits
+from shardwright.platforms.kubernetes.memory_change import fitted_to_limits, lower_limit
 from shardwright.platforms.kubernetes.object_changes import ObjectChange, error_of
 from shardwright.platforms.kubernetes.pending_files import PendingFiles
 from shardwright.platforms.kubernetes.pod_memory import refuse_low_default, require_room, resized_pods
@@ -58,7 +58,8 @@ class Rollout:
         blueprint: what is wanted.
         snapshot: what was found.
         changes: the writes, in their order.
-        postponed: those of them that wait until the surplus outer Services are gone.
+        before_restarts: those of them that wait until the servers' data fits a lower limit on memory.
+        after_proof: those that wait until the surplus outer Services are gone.
         restarts: why pods need a restart after the writes, by name: see `coming_restarts`.
         resized: see `resized_pods`.
         without_sentinel: the pod that restarts right after the writes, to get its Sentinel.
@@ -73,7 +74,8 @@ class Rollout:
     blueprint: Blueprint
     snapshot: Snapshot
     changes: Sequence[ObjectChange]
-    postponed: Sequence[ObjectChange]
+    before_restarts: Sequence[ObjectChange]
+    after_proof: Sequence[ObjectChange]
     restarts: Mapping[str, str]
     resized: Sequence[PodState]
     without_sentinel: Sequence[PodState]
@@ -145,6 +147,8 @@ class Rollout:
         )
         running = {name for name, pod in pods.items() if pod.answers and pod not in self.without_sentinel}
         pending = PendingFiles(before, stopped=frozenset({*blueprint.awaited, *self.surplus} - running))
+        # A pod that is down gets the new image at once.
+        pending = replace(pending, unknown=unknown_settings(spec, (pods[name] for name in running)))
         used = {*pods, *pods_with_data(spec.name, claims)}
         pending = fitted_to_limits(pending, spec, self.resized, maxmemories, used)
         wanted_files = server_files(spec, processes, blueprint.appendonly, None)
@@ -165,18 +169,23 @@ def plan_rollout(
     ready = {name for name, pod in pods.items() if pod.ready and not pod.leaving} - lost
     changes = snapshot.changes(blueprint.first)
     restarts = coming_restarts(spec, needs, snapshot, blueprint.first)
+    resized = resized_pods(spec, [pods[name] for name in living if name in pods], snapshot.revisions, restarts)
+    all_run = bool(expected) and expected <= ready
+    # Any pod that is made again gets the limit of its template. But one that is down may need that template.
+    waits_for_evictions = all_run and not skipped and any(lower_limit(spec, pod) for pod in resized)
     # Until the outer Services are gone, the old policy has to guard them.
     policy = [change for change in changes if change.fields and str(change.manifest) == f"NetworkPolicy {spec.name}"]
     rollout = Rollout(
         blueprint,
         snapshot,
         changes,
-        postponed=policy if snapshot.surplus_services else (),
+        before_restarts=[change for change in changes if change.renews_template] if waits_for_evictions else (),
+        after_proof=policy if snapshot.surplus_services else (),
         restarts=restarts,
-        resized=resized_pods(spec, [pods[name] for name in living if name in pods], snapshot.revisions, restarts),
+        resized=resized,
         without_sentinel=pods_without_sentinel(needs, pods.values()),
         new=new,
-        all_run=bool(expected) and expected <= ready,
+        all_run=all_run,
         surplus=surplus,
         refusals=(),
         findings=(),

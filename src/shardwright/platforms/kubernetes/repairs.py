@@ -151,8 +151,8 @@ def _with_old_ports(manifest: Manifest, template: Object) -> Manifest:
     for container in containers_of(template):
         numbers |= {port.get("name"): port["containerPort"] for port in container.get("ports", ())}
     service: Any = read_yaml(manifest.text, spec=False).data
-    ports = [port | {"port": numbers.get(port["name"], port["port"])} for port in service["spec"]["ports"]]
-    if [port["name"] for port in ports] == ["sentinel"] and "sentinel" not in numbers:  # the server is still alone
-        ports = [{"name": "client", "port": numbers["client"], "targetPort": "client", "protocol": "TCP"}]
-    service["spec"]["ports"] = ports
+    ports = [port for port in service["spec"]["ports"] if port["name"] != "sentinel" or "sentinel" in numbers]
+    # Clients of Sentinels have no port in common with those of a server that is still alone.
+    ports = ports or [{"name": "client", "port": 0, "targetPort": "client", "protocol": "TCP"}]
+    service["spec"]["ports"] = [port | {"port": numbers.get(port["name"], port["port"])} for port in ports]
     return replace(manifest, text=json.dumps(service))

@@ -48,10 +48,7 @@ from shardwright.platforms.kubernetes.control.pods.pod_fault import PodFault
 from shardwright.platforms.kubernetes.control.pods.readiness import Readiness, is_ready
 from shardwright.platforms.kubernetes.control.pods.refresh_files import unconfirmed_files
 from shardwright.platforms.kubernetes.control.pods.silent_servers import silence_cause
-from shardwright.platforms.kubernetes.control.pods.stale_containers import (
-    stale_containers,
-    stopped_sidecars,
-)
+from shardwright.platforms.kubernetes.control.pods.stale_containers import stale_containers, stopped_sidecars
 from shardwright.platforms.kubernetes.control.pods.watch_pods import PodWait, read_pods
 from shardwright.platforms.kubernetes.control.records.key_record import read_key_record, write_key_record
 from shardwright.platforms.kubernetes.control.records.lease import LeaseLock
@@ -66,31 +63,20 @@ from shardwright.platforms.kubernetes.control.rollout.supervisor import PodSuper
 from shardwright.platforms.kubernetes.control.rollout.take_snapshot import completed, read_policies, read_snapshot
 from shardwright.platforms.kubernetes.control.storage.unreached_data import data_not_reached
 from shardwright.platforms.kubernetes.control.storage.volumes import read_claims
-from shardwright.platforms.kubernetes.manifests import (
-    pods_of,
-    public_configuration,
-    tls_secret,
-)
+from shardwright.platforms.kubernetes.manifests import pods_of, public_configuration, tls_secret
 from shardwright.platforms.kubernetes.module_pods import unloaded_findings
 from shardwright.platforms.kubernetes.namespace_policies import fitted_policies
 from shardwright.platforms.kubernetes.nodes import unchecked_nodes
 from shardwright.platforms.kubernetes.object_changes import rows_of
 from shardwright.platforms.kubernetes.plan import plan_rollout
-from shardwright.platforms.kubernetes.pod_memory import (
-    memory_findings,
-    pod_fork_findings,
-)
+from shardwright.platforms.kubernetes.pod_memory import memory_findings, pod_fork_findings
 from shardwright.platforms.kubernetes.pod_names import declared_names, declared_seats
 from shardwright.platforms.kubernetes.pod_requests import request_findings
 from shardwright.platforms.kubernetes.pods import PodState
 from shardwright.platforms.kubernetes.snapshot import Snapshot
 from shardwright.platforms.kubernetes.storage_class import volume_classes
 from shardwright.platforms.kubernetes.terminating_claims import terminating_findings
-from shardwright.platforms.kubernetes.volumes import (
-    growing_volumes,
-    larger_claims,
-    pods_with_data,
-)
+from shardwright.platforms.kubernetes.volumes import growing_volumes, larger_claims, pods_with_data
 from shardwright.ports import BusProber, Clock, Fault, Lock, Supervisor
 from shardwright.server.host_drift import HostDrift
 from shardwright.server.pending_settings import added_settings
@@ -226,7 +212,9 @@ class KubernetesPlatform:
     @property
     def supervisor(self) -> Supervisor | None:
         """See `Platform.supervisor`. A preview writes nothing, so it counts on the restarts of its plan."""
-        return self.supervisor_after(self.deploy.rollout.restarts if self.deploy and not self.creates_pods else {})
+        if self.deploy is None:
+            return self.supervisor_after({})
+        return self.supervisor_after(self.deploy.coming if self.creates_pods else self.deploy.rollout.restarts)
 
     def supervisor_after(self, restarts: Mapping[str, str]) -> Supervisor | None:
         """One that counts on these `coming_restarts`."""

@@ -19,6 +19,7 @@ from shardwright.platforms.kubernetes.control.rollout.try_modules import try_mod
 from shardwright.platforms.kubernetes.control.storage.disk_pods import end_disk_pods
 from shardwright.platforms.kubernetes.control.storage.eviction_note import drop_eviction_notes
 from shardwright.platforms.kubernetes.control.storage.volumes import label_unused, mark_claims, read_claims
+from shardwright.platforms.kubernetes.image_change import unknown_settings
 from shardwright.platforms.kubernetes.manifests import pods_of, server_files
 from shardwright.platforms.kubernetes.object_changes import ObjectChange
 from shardwright.platforms.kubernetes.pending_files import PendingFiles
@@ -43,6 +44,7 @@ class RolloutRun:
         is_written: whether `start` has ended, so that the plan's snapshot is out of date.
         untried: warnings about trials that could not run.
         first_starts: follows the new pods.
+        coming: the restarts of the plan, as long as templates are held back that would show them.
     """
 
     rollout: Rollout
@@ -51,6 +53,7 @@ class RolloutRun:
     is_written: bool = False
     untried: list[Finding] = field(default_factory=list)
     first_starts: FirstStarts | None = None
+    coming: dict[str, str] = field(default_factory=dict)
     _pending: PendingFiles | None = None
     _unwritten: Sequence[ObjectChange] = ()
 
@@ -78,6 +81,7 @@ class RolloutRun:
             self.untried += try_modules(api, clock, spec, rollout.changes, writer.progress)
             self._pending = rollout.pending_files(maxmemories)
             self._unwritten = self._first_changes()
+            self.coming |= rollout.restarts if rollout.before_restarts else {}
             before_start()
             self._write_and_wait(self._unwritten)
         finally:
@@ -91,7 +95,7 @@ class RolloutRun:
             if change.manifest.kind == "ConfigMap" and self._pending is not None:
                 config_map = with_volume_consent([blueprint.config_map(self._pending)], blueprint.adopting)
                 changes += compare(self.writer.api, config_map, self.writer.allowed)
-            elif change not in self.rollout.postponed:
+            elif change not in (*self.rollout.before_restarts, *self.rollout.after_proof):
                 changes.append(change)
         return changes
 
@@ -122,9 +126,16 @@ class RolloutRun:
             writer.note(f"refresh the files of Pod {name}" for name in writer.refresh_files())
 
     def before_restart(self, pods: Collection[str]) -> None:
-        """Give these pods the pending settings, in files of their own."""
+        """Write the last templates, and give these pods the pending settings, in files of their own."""
+        self._write_last_templates()
         if self._pending is not None:
             self._advance(replace(self._pending, restarting=self._pending.restarting.union(pods)))
+
+    def _write_last_templates(self) -> None:
+        if self.coming:
+            self.writer.apply(self.rollout.before_restarts)
+            self.pods.wait.until_observed()
+            self.coming.clear()
 
     def save_settings(self, names: Collection[str] | None) -> None:
         """Write the pending settings with these names, or all, into the ConfigMap."""
@@ -133,15 +144,14 @@ class RolloutRun:
             return
         if pending.taken is not None:
             pending = replace(pending, taken=None if names is None else pending.taken.union(names))
-        if pending.held and not self._has_resized_pods():
-            pending = replace(pending, held=frozenset())
+        if pending.held or pending.unknown:
+            api, spec = self.writer.api, self.writer.spec
+            pods = read_pods(api, spec.name)
+            members = [pods[name] for name in self.writer.skips.living(declared_names(spec)) if name in pods]
+            if not resized_pods(spec, members, read_revisions(api, spec.name), self.coming):
+                pending = replace(pending, held=frozenset())
+            pending = replace(pending, unknown=unknown_settings(spec, (pod for pod in members if pod.answers)))
         self._advance(pending)
-
-    def _has_resized_pods(self) -> bool:
-        api, spec = self.writer.api, self.writer.spec
-        pods = read_pods(api, spec.name)
-        members = [pods[name] for name in self.writer.skips.living(declared_names(spec)) if name in pods]
-        return bool(resized_pods(spec, members, read_revisions(api, spec.name), {}))
 
     def _advance(self, pending: PendingFiles) -> None:
         blueprint = self.rollout.blueprint
@@ -166,18 +176,19 @@ class RolloutRun:
         """After the proof: write the final objects, and delete the surplus ones. Volumes stay."""
         blueprint, writer = self.rollout.blueprint, self.writer
         if blueprint.appendonly or pods_of(writer.spec).expose:  # this also drops the addresses of surplus pods
-            held = self._pending if self._pending is not None and self._pending.held else None
-            writer.update([blueprint.config_map(held, final=True)])
+            has_old_pods = self._pending is not None and (self._pending.held or self._pending.unknown)
+            writer.update([blueprint.config_map(self._pending if has_old_pods else None, final=True)])
         # A surplus pod is still a member, so it may have data. While members are down, no run empties one.
         if not writer.skips.names() and not any(finding.code == "spare-in-cluster" for finding in report.findings):
             self._scale_down()
             writer.note(delete_unused_scripts(writer.api, writer.spec))
             self._delete_surplus("Service")
-        if self.rollout.postponed and not surplus_services(writer.api, writer.spec):
-            writer.apply(self.rollout.postponed)
+        if self.rollout.after_proof and not surplus_services(writer.api, writer.spec):
+            writer.apply(self.rollout.after_proof)
 
     def _scale_down(self) -> None:
         blueprint, api, spec = self.rollout.blueprint, self.writer.api, self.writer.spec
+        self._write_last_templates()  # they have the old numbers of pods
         self.writer.update(one for one in blueprint.final if one.kind == "StatefulSet" and one not in blueprint.first)
         self.writer.note(label_unused(api, read_claims(api, spec), declared_names(spec), add=True))
         self._delete_surplus("StatefulSet")

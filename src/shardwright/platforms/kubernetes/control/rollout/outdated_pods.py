@@ -9,11 +9,7 @@ from shardwright.platforms.kubernetes.control.client.api import Api, Object, if_
 from shardwright.platforms.kubernetes.control.own_objects import read_objects
 from shardwright.platforms.kubernetes.control.pods.watch_pods import read_pods, read_revisions, selector
 from shardwright.platforms.kubernetes.ownership import MARK
-from shardwright.platforms.kubernetes.template_changes import (
-    RESTARTED_AT,
-    annotations_of,
-    missing_labels,
-)
+from shardwright.platforms.kubernetes.template_changes import RESTARTED_AT, annotations_of, missing_labels
 
 
 def read_templates(api: Api, cluster: str) -> dict[str, Object]:

@@ -1,0 +1,173 @@
+"""Each way in which an edit waits, is refused or fails, against each damage that the reconciler repairs by itself."""
+
+from typing import NamedTuple
+
+import pytest
+from tests.kit.fake_kubernetes.judge import end_faults, judging_each_moment
+from tests.kit.fake_kubernetes.operations import IMAGE, MORE_MEMORY, ORPHAN, PASSWORD, UNDATED
+from tests.kit.fake_kubernetes.runs import MODES, deployed
+
+from shardwright.errors import ShardwrightError
+
+KINDS = ("Service", "ConfigMap", "Secret", "NetworkPolicy", "PodDisruptionBudget", "StatefulSet")
+REPLICATED = ("cluster", "sentinel")
+
+
+class Obstacle(NamedTuple):
+    """`reaches_servers` is False if the edit hides the servers or their volumes from the run."""
+
+    edit: dict
+    code: str
+    modes: tuple = tuple(MODES)
+    reaches_servers: bool = True
+
+
+OBSTACLES = {
+    "older-engine": Obstacle({"engine": "redis", "kubernetes": {"image": "redis:7.2"}}, "upgrade-path"),
+    "unknown-setting": Obstacle({"settings": {"hash-seed": "seed"}}, "engine-lacks-setting"),
+    "port": Obstacle({"port": 7000}, "pod-port-changed", reaches_servers=False),
+    "tls": Obstacle({"tls": True}, "tls-changed", reaches_servers=False),
+    "no-claims": Obstacle(
+        {"persistence": {"aof": False, "save": []}, "kubernetes": {"storage": {"emptyDir": True}}},
+        "volumes-changed",
+        reaches_servers=False,
+    ),
+    "consent-for-settings": Obstacle({"persistence": {"aof": False}} | PASSWORD, "hazard-not-allowed"),
+    "consent-for-restart": Obstacle(MORE_MEMORY, "hazard-not-allowed", ("standalone",)),
+    "consent-for-sentinels": Obstacle({"mode": "sentinel", "replicas": 2}, "hazard-not-allowed", ("standalone",)),
+    "mistyped-image": Obstacle({"kubernetes": {"image": "valkye:9.1"}}, "image-unusable", ("standalone",)),
+}
+
+
+def delete_last(deployment, kind, options=None):
+    deployment.api.delete(kind, max(deployment.api.objects[kind].keys() - {"cache.key-counts"}), options)
+
+
+def services(deployment):
+    deployment.api.delete("Service", "cache")
+    delete_last(deployment, "Service")
+
+
+def files(deployment):
+    delete_last(deployment, "ConfigMap")
+    delete_last(deployment, "Secret")
+
+
+def policies(deployment):
+    delete_last(deployment, "NetworkPolicy")
+    delete_last(deployment, "PodDisruptionBudget")
+
+
+def stateful_set(deployment):
+    delete_last(deployment, "StatefulSet", ORPHAN)
+
+
+def whole_shard(deployment):
+    delete_last(deployment, "StatefulSet")
+    deployment.clock.sleep(30)
+
+
+def volume(deployment):
+    pod = deployment.kubernetes.replica()
+    deployment.api.delete("PersistentVolumeClaim", f"data-{pod}")
+    deployment.kubernetes.evict(pod)
+
+
+def node(deployment):
+    kubernetes = deployment.kubernetes
+    kubernetes.lose_node(kubernetes.members[kubernetes.replica()]["spec"]["nodeName"], fenced=True)
+
+
+def rows():
+    for name, obstacle in OBSTACLES.items():
+        for mode in obstacle.modes:
+            damages = [services, files]
+            # A NetworkPolicy comes back as the new file has it: nothing remembers the old one.
+            damages += [policies] if name != "consent-for-sentinels" else []
+            # Only another StatefulSet tells which claims a deleted one had.
+            damages += [stateful_set] if name != "no-claims" or mode == "cluster" else []
+            damages += [whole_shard] if mode == "cluster" else []
+            damages += [volume, node] if obstacle.reaches_servers and mode in REPLICATED else []
+            for damage in damages:
+                yield pytest.param(mode, obstacle, damage, id=f"{mode}-{name}-{damage.__name__}")
+
+
+def contents(deployment):
+    objects = {(kind, name): one for kind in KINDS for name, one in deployment.api.objects[kind].items()}
+    del objects["ConfigMap", "cache.key-counts"]
+    return {key: one.get("spec") or one["data"] for key, one in objects.items()}
+
+
+@pytest.mark.sampled(12, always=["cluster-consent-for-settings-node", "standalone-consent-for-settings-services"])
+@pytest.mark.parametrize(("mode", "obstacle", "damage"), [*rows()])
+def test_the_damage_is_repaired_without_any_part_of_the_edit(mode, obstacle, damage, tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)  # for a new CA
+    deployment = deployed(mode)
+    before = contents(deployment)
+    allowed = (*UNDATED, "restarts-without-replica") if obstacle.code == "image-unusable" else UNDATED
+    damage(deployment)
+    judging_each_moment(deployment)
+    for _ in range(2):  # a new pod is a reason for another run
+        with pytest.raises(ShardwrightError) as refusal:
+            deployment.reconcile(obstacle.edit, allowed)
+        deployment.clock.sleep(15)
+    assert obstacle.code in [part.code for part in refusal.value.parts]
+    assert contents(deployment) == before
+    assert [*end_faults(deployment)] == []
+
+
+@pytest.mark.parametrize("name", ["older-engine", "port", "consent-for-settings"])
+def test_a_deploy_by_hand_and_its_preview_refuse_alike_and_write_nothing(name):
+    deployment = deployed("standalone")
+    files(deployment)
+    preview = deployment.deploy(OBSTACLES[name].edit, dry=True)
+    with pytest.raises(ShardwrightError) as refusal:
+        deployment.deploy(OBSTACLES[name].edit)
+    assert refusal.value.code == OBSTACLES[name].code
+    assert refusal.value.message == preview.error.message
+    assert deployment.api.writes == []
+
+
+def test_more_memory_waits_for_the_new_pods_also_if_the_config_map_was_deleted():
+    deployment = deployed("sentinel")
+    delete_last(deployment, "ConfigMap")
+    judging_each_moment(deployment)
+    assert deployment.deploy(MORE_MEMORY).report.healthy
+
+
+def test_a_node_that_waits_for_its_fence_stops_no_other_repair():
+    deployment = deployed("sentinel")
+    kubernetes, before = deployment.kubernetes, contents(deployment)
+    kubernetes.lose_node(kubernetes.members[kubernetes.replica()]["spec"]["nodeName"], fenced=False)
+    services(deployment)
+    with pytest.raises(ShardwrightError, match="fences-node"):
+        deployment.reconcile(IMAGE)
+    assert contents(deployment) == before
+    assert [write for write in deployment.api.writes if write.verb == "delete" and "disk" not in write.name] == []
+
+
+def test_a_new_pod_of_shard_1_does_not_hide_the_deleted_objects_of_shard_10():
+    deployment = deployed("cluster", {"shards": 10, "replicas": 0})
+    deployment.api.delete("Service", "cache-shard-10-0")
+    deployment.api.delete("Service", "cache-shard-1-0")
+    with pytest.raises(ShardwrightError, match="upgrade-path"):
+        deployment.reconcile(OBSTACLES["older-engine"].edit | {"replicas": 1})
+    assert "cache-shard-10-0" in deployment.api.objects["Service"]
+    assert "cache-shard-1-0" in deployment.api.objects["Service"]
+    assert "cache-shard-1-1" not in deployment.api.objects["Service"]
+
+
+def test_an_error_of_the_api_does_not_skip_the_survey():
+    """The second list of the nodes is that for the addresses of the servers, right before the survey."""
+    deployment = deployed("sentinel")
+    deployment.kubernetes.crash(deployment.kubernetes.replica())
+    lists = []
+
+    def fault(_method, target):
+        lists.extend([target] if target == "/api/v1/nodes" else [])
+        return 400 if target == "/api/v1/nodes" and len(lists) == 2 else None
+
+    deployment.fault = fault
+    with pytest.raises(ShardwrightError, match="kubernetes-refused"):
+        deployment.deploy(IMAGE)
+    assert deployment.api.writes == []

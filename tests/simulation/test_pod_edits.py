@@ -1,0 +1,232 @@
+"""Each kind of edit, against old pods, new pods, a mix, and a pod that is down; and each edit taken back halfway.
+
+Two rules hold in every row. At each moment, each pod can run and restart with its files and live settings. And a change
+that waits or is refused stops no repair.
+"""
+
+from contextlib import nullcontext, suppress
+from itertools import count, product
+from typing import NamedTuple
+
+import pytest
+from tests.kit.fake_cluster.transport import Killed
+from tests.kit.fake_kubernetes.controllers import server_of
+from tests.kit.fake_kubernetes.judge import end_faults, judging_each_moment, pod_faults
+from tests.kit.fake_kubernetes.operations import IMAGE, LARGER, LESS_MEMORY, LIVE, MORE_MEMORY, PASSWORD, RESTARTS
+from tests.kit.fake_kubernetes.runs import MODES, deployed
+
+from shardwright.errors import ShardwrightError
+
+
+class Edit(NamedTuple):
+    """`first` is what was deployed before it. `back` takes it back, if the old file alone does not."""
+
+    fields: dict
+    restarts: bool = False
+    first: dict | None = None
+    back: dict | None = None
+
+
+def memory(limit):
+    return {"kubernetes": {"resources": {"limits": {"memory": limit}}}, "settings": {"maxmemory": "60%"}}
+
+
+REDIS = {"engine": "redis", "kubernetes": {"image": "redis:7.2"}}
+VALKEY = {"engine": "valkey", **IMAGE}
+EDITS = {
+    "live-setting": Edit(LIVE),
+    "start-setting": Edit({"settings": {"tcp-backlog": 1024}}, restarts=True),
+    "password": Edit(PASSWORD, back={"security": {"previous": {"env": "NEXT"}}}),
+    "leaked-password": Edit(
+        {"security": {"password": {"env": "NEXT"}, "retired": {"env": "PASSWORD"}}},
+        back={"security": {"retired": {"env": "NEXT"}}},
+    ),
+    "label": Edit({"kubernetes": {"labels": {"team": "shop"}}}),
+    "annotation": Edit({"kubernetes": {"annotations": {"note": "new"}}}, restarts=True),
+    "image": Edit(IMAGE, restarts=True),
+    "image-and-its-setting": Edit(IMAGE | {"settings": {"hash-seed": "seed"}}, restarts=True),
+    "redis-to-valkey": Edit(VALKEY, restarts=True, first=REDIS),
+    "more-memory": Edit(MORE_MEMORY, restarts=True),
+    "less-memory": Edit(LESS_MEMORY, restarts=True),
+    "larger-share": Edit(memory("2Gi"), restarts=True, first=memory("1Gi")),
+    "snapshots-only": Edit({"persistence": {"aof": False}}),
+    "larger-volumes": Edit({"kubernetes": {"storage": {"size": "20Gi"}}}),
+    "more-pods": Edit({}),
+}
+CONSENTS = (*RESTARTS, "switches-to-valkey", "shortens-durability", "pauses-writes")
+
+
+def edit_of(name, mode):
+    return Edit(LARGER[mode]) if name == "more-pods" else EDITS[name]
+
+
+def deploy_until(deployment, fields, is_killed):
+    deployment.is_killed = is_killed
+    with pytest.raises(Killed):
+        deployment.deploy(fields, allow=CONSENTS)
+    deployment.is_killed = bool
+    deployment.clock.sleep(5)
+
+
+def has_written(deployment, verb, kind):
+    return any(write[:2] == (verb, kind) for write in deployment.api.writes)
+
+
+def old_pods(deployment, edit):
+    """Nothing has happened yet."""
+
+
+def new_pods(deployment, edit):
+    """A run has ended after the objects that pods read, and each pod was evicted since."""
+    kinds = ("StatefulSet",) if "kubernetes" in edit.fields else ("StatefulSet", "ConfigMap", "Secret")
+    deploy_until(deployment, edit.fields, lambda: any(has_written(deployment, "apply", kind) for kind in kinds))
+    for pod in deployment.kubernetes.members:
+        deployment.kubernetes.evict(pod)
+
+
+def mixed_pods(deployment, edit):
+    """A run has ended after its first restart, or else after half of its effects."""
+    if edit.restarts:
+        deploy_until(deployment, edit.fields, lambda: has_written(deployment, "delete", "Pod"))
+        return
+    twin, effects = deployed(deployment.mode, edit.first), count(1)
+    twin.judge = effects.__next__
+    twin.deploy(edit.fields, allow=CONSENTS)
+    left = count(next(effects) // 2, -1)
+    deploy_until(deployment, edit.fields, lambda: next(left) <= 1)
+
+
+def down_pod(deployment, edit):
+    """A run has gone on without a server that crashes, as far as it could. That server still crashes."""
+    deployment.kubernetes.crash(deployment.kubernetes.replica())
+    # The only server can't be skipped.
+    with (
+        pytest.raises(ShardwrightError, match="pods-not-running") if deployment.mode == "standalone" else nullcontext()
+    ):
+        deployment.deploy(edit.fields, allow=(*CONSENTS, "skips-down-members"))
+
+
+def check_repair(deployment, fields):
+    """The reconciler has no consent, so it may have to leave the edit undone."""
+    deployment.api.delete("Service", "cache")
+    with suppress(ShardwrightError):
+        deployment.reconcile(fields)
+    assert "cache" in deployment.api.objects["Service"]
+
+
+def check_end(deployment, fields):
+    deployment.kubernetes.crashing.clear()
+    deployment.clock.sleep(5)
+    report = deployment.deploy(fields, allow=CONSENTS).report
+    assert report.healthy, [finding.text for finding in report.findings]
+    deployment.clock.sleep(1)
+    assert [*end_faults(deployment)] == []
+    assert [*pod_faults(deployment.kubernetes)] == []
+    for name, pod in deployment.kubernetes.members.items():
+        template = deployment.api.objects["StatefulSet"][name.rpartition("-")[0]]["spec"]["template"]
+        assert server_of(pod) == server_of(template)
+    assert not deployment.deploy(fields, dry=True).changed
+
+
+def rows():
+    for mode, name, situation in product(MODES, EDITS, (old_pods, new_pods, mixed_pods, down_pod)):
+        # This row breaks the first rule, and has a test of its own below.
+        if (mode, name, situation) != ("standalone", "less-memory", down_pod):
+            yield pytest.param(mode, name, situation, id=f"{mode}-{name}-{situation.__name__}")
+
+
+@pytest.mark.sampled(
+    10,
+    always=[
+        "sentinel-image-and-its-setting-mixed_pods",
+        "cluster-redis-to-valkey-old_pods",
+        "sentinel-less-memory-new_pods",
+    ],
+)
+@pytest.mark.parametrize(("mode", "name", "situation"), [*rows()])
+def test_an_edit_is_finished(mode, name, situation):
+    edit = edit_of(name, mode)
+    deployment = deployed(mode, edit.first)
+    judging_each_moment(deployment)
+    situation(deployment, edit)
+    check_repair(deployment, edit.fields)
+    check_end(deployment, edit.fields)
+
+
+def has_way_back(mode, name):
+    """No engine reads the files of a newer one, and no pod loses its Sentinel. Both are refused."""
+    if mode == "standalone" and name in ("image", "image-and-its-setting", "more-pods"):
+        return False
+    return name != "redis-to-valkey"
+
+
+@pytest.mark.sampled(4)
+@pytest.mark.parametrize(("mode", "name"), [row for row in product(MODES, EDITS) if has_way_back(*row)])
+def test_an_edit_is_taken_back_halfway(mode, name):
+    edit = edit_of(name, mode)
+    deployment = deployed(mode, edit.first)
+    judging_each_moment(deployment)
+    mixed_pods(deployment, edit)
+    check_repair(deployment, edit.back)
+    check_end(deployment, edit.back)
+
+
+def test_the_shared_file_gets_only_settings_that_a_server_runs_with():
+    deployment = deployed("cluster")
+    with pytest.raises(ShardwrightError, match="step-refused"):
+        deployment.deploy({"settings": {"locale-collate": "no-such-locale"}})
+    assert "no-such-locale" not in str(deployment.api.objects["ConfigMap"]["cache"]["data"])
+
+    mixed_pods(deployment, EDITS["start-setting"])
+    files = deployment.api.objects["ConfigMap"]["cache"]["data"]
+    deleted = [write.name for write in deployment.api.writes if write[:2] == ("delete", "Pod")]
+    assert [name for name, text in files.items() if "\ntcp-backlog 1024" in text] == [f"{deleted[0]}.conf"]
+
+
+def test_a_plain_deploy_changes_nothing_beside_a_pod_that_it_does_not_repair():
+    deployment = deployed("sentinel")
+    deployment.kubernetes.crash("cache-server-2")
+    with pytest.raises(ShardwrightError, match="allow=skips-down-members"):
+        deployment.deploy(PASSWORD)
+    assert [write.kind for write in deployment.api.writes if write.verb == "apply"] == []
+    assert len(deployment.kubernetes.server("cache-server-0").users["default"].hashes) == 1
+
+
+def test_a_preview_refuses_the_restarts_that_the_deploy_refuses():
+    deployment, edit = deployed("standalone"), EDITS["annotation"].fields
+    for _ in ("with the old template", "with the new one"):
+        preview = deployment.deploy(edit, dry=True)
+        with pytest.raises(ShardwrightError, match="restarts-without-replica") as refusal:
+            deployment.deploy(edit)
+        assert preview.error.message == refusal.value.message
+        deployment.deploy(edit, restart=False)
+    assert deployment.deploy(dry=True).error is None
+    assert deployment.deploy().report.healthy
+    assert not has_written(deployment, "delete", "Pod")
+
+
+def test_the_only_server_gets_a_lower_limit_before_its_maxmemory_if_it_is_down():
+    """Nobody can ask it whether the lower value would evict keys, and it may be down for lack of a node that large."""
+    deployment = deployed("standalone")
+    down_pod(deployment, EDITS["less-memory"])
+    deployment.kubernetes.crashing.clear()
+    assert [*pod_faults(deployment.kubernetes)] == [
+        "cache-server-0: its file has maxmemory 629145600, under a limit of 512Mi"
+    ]
+    check_end(deployment, LESS_MEMORY)
+
+
+@pytest.mark.parametrize(
+    ("old", "new", "fault"),
+    [
+        ("maxmemory 600mb", "maxmemory 2gb", "its file has maxmemory 2147483648, under a limit of 1Gi"),
+        ("maxmemory 600mb", "maxmemory 600mb\nhash-seed seed", "valkey 8.1.4 rejects hash-seed"),
+        ("\nport 6379", "\nport 6380", "its file has another port than its container"),
+        ("\nport 6379", "\nport 6379\ntls-key-file /tls.key", "it lacks /tls.key"),
+    ],
+)
+def test_the_judge_notices_a_file_with_which_a_pod_could_not_restart(old, new, fault):
+    deployment = deployed("standalone")
+    text = deployment.api.objects["ConfigMap"]["cache"]["data"]["server.conf"]
+    deployment.api.change("ConfigMap", "cache", {"data": {"server.conf": text.replace(old, new)}})
+    assert [*pod_faults(deployment.kubernetes)] == [f"cache-server-0: {fault}"]

@@ -1,0 +1,25 @@
+"""While Redis becomes Valkey, all pods share the new scripts, and each image has only its own programs."""
+
+import subprocess
+
+import pytest
+import yaml
+from tests.kit.pods.pod_specs import SPEC, pods
+
+
+@pytest.mark.parametrize(
+    ("script", "variable", "kind"),
+    [("guard.sh", "server", "server"), ("pod.sh", "client", "cli"), ("pod.sh", "program", "server")],
+)
+@pytest.mark.parametrize(("products", "wanted"), [(["redis"], "redis"), (["redis", "valkey"], "valkey")])
+def test_a_script_calls_the_program_that_its_image_has(tmp_path, script, variable, kind, products, wanted):
+    text = SPEC.replace("resources:", "namespace: pods\n  resources:") + "mode: sentinel\ntls: {secret: mine}\n"
+    files = yaml.safe_load(next(one.text for one in pods(text) if one.kind == "ConfigMap"))["data"]
+    lines = [line for line in files[script].splitlines() if f"-{kind}" in line and f"{variable}=" in line]
+    for product in products:
+        program = tmp_path / f"{product}-{kind}"
+        program.write_text(f"#!/bin/sh\necho {product}\n")
+        program.chmod(0o755)
+    command = "\n".join((*lines, f'"${variable}"'))
+    result = subprocess.run(["/bin/sh", "-c", command], env={"PATH": str(tmp_path)}, capture_output=True, text=True)
+    assert result.stdout == f"{wanted}\n"
