@@ -20,6 +20,7 @@ from shardwright.app.run import run_stages
 from shardwright.app.session import Session
 from shardwright.errors import ShardwrightError
 from shardwright.members.run_context import RunContext
+from shardwright.model.consent import hazards_of
 from shardwright.model.frozen import frozen
 from shardwright.model.progress import Progress
 from shardwright.model.refusals import leave_servers_in_reach
@@ -166,7 +167,7 @@ class _UnattendedDeploy(Deploy):
         try:
             yield
         except ShardwrightError as failure:
-            if failure.message not in but.message:
+            if failure.code != but.code or hazards_of(failure) != hazards_of(but):  # else it is that refusal again
                 self.session.warn(f"{text}: {failure.message} [{failure.code}]")
 
     def converge(self) -> None:
