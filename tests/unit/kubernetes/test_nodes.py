@@ -46,7 +46,7 @@ def nodes_with(facts: dict[str, dict[str, str]]) -> FakeShell:
 
 def test_nodes_that_are_ready_are_left_alone() -> None:
     nodes = nodes_with({"n1": READY, "n2": READY | {"hostname": "n2"}})
-    assert [one.changes for one in prepare_nodes(NODES, IMAGE, nodes, lambda: NOW, nfs=True)] == [(), ()]
+    assert prepare_nodes(NODES, IMAGE, nodes, lambda: NOW, nfs=True) == []
     assert nodes.changed_on == {}
 
 
@@ -84,7 +84,7 @@ def test_a_node_without_a_bundle_stops_all_changes_until_there_is_one() -> None:
         "node-architecture"
     ]
     assert nodes.changed_on == {}
-    assert prepare_nodes(NODES[1:], replace(IMAGE, arches=("x86_64", "aarch64")), nodes, lambda: NOW)
+    assert prepare_nodes(NODES[1:], replace(IMAGE, arches=("x86_64", "aarch64")), nodes, lambda: NOW) == []
 
 
 @pytest.mark.parametrize(

@@ -32,8 +32,7 @@ from shardwright.platforms.kubernetes.control.storage.disk_pods import DiskPods,
 from shardwright.platforms.kubernetes.control.storage.unreached_data import silent_pods
 from shardwright.platforms.kubernetes.control.storage.volumes import read_claims
 from shardwright.platforms.kubernetes.disk_pod import MarkVerb, data_directory, volume_script
-from shardwright.platforms.kubernetes.manifests import pods_of
-from shardwright.platforms.kubernetes.pod_names import set_of
+from shardwright.platforms.kubernetes.pod_names import pods_of, set_of
 from shardwright.platforms.kubernetes.pods import PodState
 from shardwright.platforms.kubernetes.volumes import pods_with_data
 from shardwright.platforms.survey_script import CHECK_SECONDS, DiskVerb

@@ -29,15 +29,14 @@ from shardwright.model.plan import Hazard, Phase, Plan
 from shardwright.model.progress import PhaseProgress
 from shardwright.platforms.kubernetes.control.failures.displaced import mark_displaced
 from shardwright.platforms.kubernetes.control.failures.lost_nodes import fence
-from shardwright.platforms.kubernetes.control.nodes.label_nodes import read_nodes
 from shardwright.platforms.kubernetes.control.platform import KubernetesPlatform
 from shardwright.platforms.kubernetes.control.pods.link_note import link_age
 from shardwright.platforms.kubernetes.control.pods.watch_pods import read_pods
 from shardwright.platforms.kubernetes.control.storage.give_up_volume import gets_new_volume, give_up_volume
 from shardwright.platforms.kubernetes.lost_members import LostMember, missing_fence, release_text
-from shardwright.platforms.kubernetes.manifests import pods_of
 from shardwright.platforms.kubernetes.node_fit import free_nodes
 from shardwright.platforms.kubernetes.plan import Rollout
+from shardwright.platforms.kubernetes.pod_names import pods_of
 from shardwright.platforms.kubernetes.pods import Object
 from shardwright.waiting import Wait
 
@@ -269,4 +268,4 @@ class Replacement(Job[HealingStep]):
 
     @cached_property
     def _nodes(self) -> Sequence[Object]:
-        return read_nodes(self.platform.api)
+        return self.platform.api.objects("Node")

@@ -7,7 +7,7 @@ import re
 
 from shardwright.model.auth_state import identity_in
 from shardwright.platforms.kubernetes.control.client.api import Api, if_allowed
-from shardwright.platforms.kubernetes.control.records.password_record import deployed_users
+from shardwright.platforms.kubernetes.control.records.secrets import deployed_users
 from shardwright.spec.load import in_namespace
 from shardwright.spec.model import ClusterSpec
 

@@ -20,8 +20,9 @@ from shardwright.platforms.kubernetes.control.failures.lost_nodes import lost_no
 from shardwright.platforms.kubernetes.control.nodes.label_nodes import Labels, label_nodes, node_labels
 from shardwright.platforms.kubernetes.control.nodes.make_directories import make_directories, missing_directories
 from shardwright.platforms.kubernetes.control.nodes.prepare_nodes import forecast_nodes, prepare_nodes
-from shardwright.platforms.kubernetes.manifests import HOST_LABEL, pods_of
+from shardwright.platforms.kubernetes.node_fit import HOST_LABEL
 from shardwright.platforms.kubernetes.nodes import NodeImage
+from shardwright.platforms.kubernetes.pod_names import pods_of
 from shardwright.ports import Shell
 from shardwright.spec.model import ClusterSpec, HostSpec, KubernetesSpec
 
@@ -55,8 +56,7 @@ def ready_nodes(spec: ClusterSpec, image: NodeImage | None, api: Api, given: Con
             return make_directories(directories, shell)
         labels = node_labels(api)
         _require_known(kube, labels)
-        prepared = prepare_nodes(nodes, image, shell, time.time, nfs=_uses_nfs(kube))
-        changes = [f"{one.node.name}: {text}" for one in prepared for text in one.changes]
+        changes = prepare_nodes(nodes, image, shell, time.time, nfs=_uses_nfs(kube))
         changes += make_directories(directories, shell)
     return *changes, *label_nodes(api, labels, spec.name, {node.name for node in nodes})
 

@@ -19,7 +19,8 @@ from shardwright.platforms.kubernetes.control.pods.pod_ends import PodEnds
 from shardwright.platforms.kubernetes.control.pods.watch_pods import read_pods
 from shardwright.platforms.kubernetes.control.rollout.reserved_nodes import NodeReservations
 from shardwright.platforms.kubernetes.control.rollout.stopped_sets import SetState, read_sets, release, scale
-from shardwright.platforms.kubernetes.manifests import pods_of, wanted_members
+from shardwright.platforms.kubernetes.manifests import wanted_members
+from shardwright.platforms.kubernetes.pod_names import pods_of
 from shardwright.platforms.kubernetes.pods import PodState
 from shardwright.waiting import Wait
 

@@ -24,7 +24,7 @@ from shardwright.platforms.kubernetes.control.storage.disk_pods import end_disk_
 from shardwright.platforms.kubernetes.control.storage.eviction_note import note_eviction_limit
 from shardwright.platforms.kubernetes.control.storage.restores import is_closed
 from shardwright.platforms.kubernetes.control.storage.volumes import read_claims
-from shardwright.platforms.kubernetes.manifests import pods_of
+from shardwright.platforms.kubernetes.pod_names import pods_of
 from shardwright.platforms.kubernetes.terminating_claims import claim_losses
 from shardwright.waiting import Wait
 

@@ -21,7 +21,6 @@ from shardwright.model.seat import Seat
 from shardwright.platforms.kubernetes.control.client.api import Object, if_allowed
 from shardwright.platforms.kubernetes.control.failures.displaced import displaced, unmark_displaced
 from shardwright.platforms.kubernetes.control.failures.lost_nodes import read_volume
-from shardwright.platforms.kubernetes.control.nodes.label_nodes import read_nodes
 from shardwright.platforms.kubernetes.control.platform import KubernetesPlatform
 from shardwright.platforms.kubernetes.control.pods.watch_pods import read_pods
 from shardwright.platforms.kubernetes.control.records.spread_record import (
@@ -33,9 +32,8 @@ from shardwright.platforms.kubernetes.control.records.spread_record import (
 )
 from shardwright.platforms.kubernetes.control.storage.give_up_volume import give_up_volume
 from shardwright.platforms.kubernetes.control.storage.volumes import mark_claims, read_claims
-from shardwright.platforms.kubernetes.manifests import pods_of
 from shardwright.platforms.kubernetes.node_fit import accepts, can_mount, free_nodes, is_cordoned, name_of, only_node
-from shardwright.platforms.kubernetes.pod_names import declared_seats
+from shardwright.platforms.kubernetes.pod_names import declared_names, pods_of
 from shardwright.platforms.kubernetes.pods import PodState
 from shardwright.server.limits import replicas_to_write
 
@@ -155,7 +153,7 @@ class _Layout:
         self.load = pods_per_node(self._spec, self.pods)
         self.marked = displaced(self.claims)
         self.away = [pod.name for pod in self.pods.values() if self.marked.get(pod.name, pod.node) != pod.node]
-        self._declared = {seat.name for seat in declared_seats(self._spec)}
+        self._declared = {*declared_names(self._spec)}
 
     def is_calm(self) -> bool:
         """Whether all members are Ready, and no drain is about to evict one."""
@@ -217,7 +215,7 @@ class _Layout:
 
     @cached_property
     def _nodes(self) -> dict[str, Object]:
-        return {name_of(node): node for node in if_allowed(lambda: read_nodes(self._api)) or ()}
+        return {name_of(node): node for node in if_allowed(lambda: self._api.objects("Node")) or ()}
 
     @cached_property
     def _volumes(self) -> dict[str, Object | None]:

@@ -24,7 +24,6 @@ from shardwright.app.session import NewSession, Session
 from shardwright.app.site import AssignsVolumes, ExposesServers, Heals
 from shardwright.app.verbs import verb_of
 from shardwright.errors import PlanError, ShardwrightError
-from shardwright.model.certificates import Certificates
 from shardwright.model.disk import Disk
 from shardwright.model.hazard_kind import HazardKind
 from shardwright.model.key_record import read_record
@@ -56,19 +55,17 @@ from shardwright.platforms.kubernetes.control.storage.restores import (
 )
 from shardwright.platforms.kubernetes.control.storage.unreached_data import silent_pods
 from shardwright.platforms.kubernetes.control.storage.volumes import read_claims
-from shardwright.platforms.kubernetes.manifests import pods_of
 from shardwright.platforms.kubernetes.memory_change import lower_limit, refuse_outgrown
 from shardwright.platforms.kubernetes.nodes import NodeImage
 from shardwright.platforms.kubernetes.plan import Rollout
 from shardwright.platforms.kubernetes.pod_memory import require_room
-from shardwright.platforms.kubernetes.pod_names import declared_seats
+from shardwright.platforms.kubernetes.pod_names import declared_names, pods_of
 from shardwright.platforms.kubernetes.pods import PodState
 from shardwright.platforms.kubernetes.volumes import has_new_volume, pods_with_data
 from shardwright.ports import Supervisor
 from shardwright.server.load import ServerLoad
 from shardwright.server.replies import number, parse_fields, text_of
 from shardwright.server.users import UserLines
-from shardwright.spec.model import ClusterSpec
 
 if TYPE_CHECKING:
     from shardwright.app.kubernetes.disks import Volumes
@@ -417,37 +414,23 @@ def _without_claims(pods: Mapping[str, PodState]) -> list[str]:
 
 
 def _with_certificates(environment: Environment, request: Request, api: Api) -> Environment:
-    """The environment with the certificates that are in a Secret, or come from a CA in one."""
+    """The environment with the certificates that are in a Secret, or come from a CA in one.
+
+    Raises:
+        ShardwrightError: the Secret of `tls.secret` is missing; a certificate or the CA would not work; or a deploy
+            would make a CA in CI, without the consent.
+    """
     spec = environment.spec
     if spec.tls is None:
         return environment
-    if spec.tls.secret:
-        return replace(environment, in_secret=_certificates_in_secret(spec, spec.tls.secret, api))
-    return replace(environment, in_secret=_certificates_of_stored_ca(spec, request, api))
-
-
-def _certificates_of_stored_ca(spec: ClusterSpec, request: Request, api: Api) -> Certificates | None:
-    """The certificates of the CA in the cluster's Secret; None if it has none there.
-
-    Raises:
-        ShardwrightError: the CA would not work; or a deploy would make one in CI, without the consent.
-    """
     from shardwright.adapters import certificate_files  # slow to import, and rarely needed
 
-    if (ca := read_ca(api, spec)) is not None:
-        return certificate_files.certificates_of_stored_ca(spec, ca, ca_secret(spec.name))
-    if verb_of(request).installs:
+    certificates = None
+    if spec.tls.secret:
+        texts = {key: value.decode("utf-8", "replace") for key, value in secret_fields(api, spec.tls.secret).items()}
+        certificates = certificate_files.certificates_in_secret(spec, texts, declared_names(spec))
+    elif (ca := read_ca(api, spec)) is not None:
+        certificates = certificate_files.certificates_of_stored_ca(spec, ca, ca_secret(spec.name))
+    elif verb_of(request).installs:
         certificate_files.require_ca_consent(spec, request.allow)
-    return None
-
-
-def _certificates_in_secret(spec: ClusterSpec, name: str, api: Api) -> Certificates:
-    """Read the Secret that `tls.secret` names.
-
-    Raises:
-        SpecError: it is missing, or its certificate would not work.
-    """
-    from shardwright.adapters.certificate_files import certificates_in_secret  # slow to import, and rarely needed
-
-    texts = {key: value.decode("utf-8", "replace") for key, value in secret_fields(api, name).items()}
-    return certificates_in_secret(spec, texts, [seat.name for seat in declared_seats(spec)])
+    return replace(environment, in_secret=certificates)

@@ -32,7 +32,7 @@ from shardwright.platforms.kubernetes.control.failures.lost_nodes import lost_no
 from shardwright.platforms.kubernetes.control.platform import KubernetesPlatform
 from shardwright.platforms.kubernetes.control.pods.refresh_files import refresh_files
 from shardwright.platforms.kubernetes.control.pods.watch_pods import read_pods
-from shardwright.platforms.kubernetes.pod_names import declared_seats
+from shardwright.platforms.kubernetes.pod_names import declared_names
 from shardwright.platforms.kubernetes.pods import PodState
 
 TIMEOUT = 5.0
@@ -54,7 +54,7 @@ class SkippedPods:
         if not any(pod.answers for pod in pods.values()):
             return {}
         lost = lost_nodes(api)
-        names = sorted({*pods, *(seat.name for seat in declared_seats(spec))})
+        names = sorted({*pods, *declared_names(spec)})
         troubles = troubled_pods(self.platform.wait, names, pods, lost)
         if not troubles:
             return {}

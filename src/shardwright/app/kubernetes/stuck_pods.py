@@ -15,8 +15,8 @@ from shardwright.platforms.kubernetes.control.platform import KubernetesPlatform
 from shardwright.platforms.kubernetes.control.pods import readiness
 from shardwright.platforms.kubernetes.control.pods.watch_pods import not_running
 from shardwright.platforms.kubernetes.control.storage.disk_pods import end_disk_pods
-from shardwright.platforms.kubernetes.manifests import pods_of
 from shardwright.platforms.kubernetes.plan import Rollout
+from shardwright.platforms.kubernetes.pod_names import pods_of
 from shardwright.platforms.kubernetes.pod_repairs import may_repair
 from shardwright.platforms.kubernetes.repairs import missing_objects
 from shardwright.spec.checks.kubernetes import node_label

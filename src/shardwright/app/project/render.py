@@ -17,7 +17,8 @@ from shardwright.engines import quote
 from shardwright.errors import ApplyError, PlanError
 from shardwright.model.masking import MASK
 from shardwright.platforms.hosts.blueprint.model import File
-from shardwright.platforms.kubernetes.manifests import manifests, pods_of, wanted_members
+from shardwright.platforms.kubernetes.manifests import manifests, wanted_members
+from shardwright.platforms.kubernetes.pod_names import pods_of
 from shardwright.server.accounts import hash_of
 from shardwright.spec.model import ClusterSpec, Security, ServiceManager
 

@@ -10,7 +10,7 @@ from collections.abc import Iterator
 from pathlib import Path
 
 from shardwright.model.report import Finding, Severity
-from shardwright.platforms.kubernetes.manifests import pods_of
+from shardwright.platforms.kubernetes.pod_names import pods_of
 from shardwright.spec.model import ClusterSpec
 
 

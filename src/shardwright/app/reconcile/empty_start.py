@@ -16,7 +16,7 @@ from shardwright.model.plan import Hazard
 from shardwright.platforms.kubernetes.control.client.api import Api, Object
 from shardwright.platforms.kubernetes.control.pods.watch_pods import read_pods
 from shardwright.platforms.kubernetes.control.storage.volumes import read_claims
-from shardwright.platforms.kubernetes.manifests import pods_of
+from shardwright.platforms.kubernetes.pod_names import pods_of
 from shardwright.spec.model import Mode
 
 

@@ -11,7 +11,6 @@ from shardwright.model.frozen import frozen
 from shardwright.platforms.kubernetes.control.client.api import Api
 from shardwright.platforms.kubernetes.control.failures.displaced import displaced, mark_displaced
 from shardwright.platforms.kubernetes.control.failures.lost_nodes import lost_members
-from shardwright.platforms.kubernetes.control.nodes.label_nodes import read_nodes
 from shardwright.platforms.kubernetes.control.pods.watch_pods import read_pods
 from shardwright.platforms.kubernetes.control.records.spread_record import is_crowded, pods_per_node, read_spread
 from shardwright.platforms.kubernetes.control.storage.volumes import read_claims
@@ -90,7 +89,7 @@ class NodeWatch:
 
     def _read_open_nodes(self) -> frozenset[tuple[str, int]]:
         """Each with the number of its taints, because a new node loses them one by one."""
-        ready = (node for node in read_nodes(self._api) if readiness(node).get("status") == "True")
+        ready = (node for node in self._api.objects("Node") if readiness(node).get("status") == "True")
         return frozenset((name_of(node), len(taints(node))) for node in ready if not is_cordoned(node))
 
     def _read(self, spec: ClusterSpec) -> frozenset[_Loss]:

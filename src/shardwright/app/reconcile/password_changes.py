@@ -13,10 +13,10 @@ from shardwright.adapters import run_metadata
 from shardwright.platforms.kubernetes.control.client.api import Api
 from shardwright.platforms.kubernetes.control.records.password_record import (
     PasswordRecord,
-    deployed_users,
     read_password_record,
     write_password_record,
 )
+from shardwright.platforms.kubernetes.control.records.secrets import deployed_users
 from shardwright.platforms.kubernetes.password_history import PasswordHistory
 from shardwright.spec.model import Security
 

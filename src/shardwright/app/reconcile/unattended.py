@@ -29,7 +29,7 @@ from shardwright.model.run import Command
 from shardwright.platforms.kubernetes.control.client.api import Api
 from shardwright.platforms.kubernetes.control.platform import KubernetesPlatform
 from shardwright.platforms.kubernetes.control.pods.watch_pods import read_pods
-from shardwright.platforms.kubernetes.control.records.password_record import deployed_users
+from shardwright.platforms.kubernetes.control.records.secrets import deployed_users
 from shardwright.platforms.kubernetes.control.storage.unreached_data import silent_pods
 from shardwright.platforms.kubernetes.control.storage.volumes import read_claims
 from shardwright.platforms.kubernetes.pod_names import declared_seats

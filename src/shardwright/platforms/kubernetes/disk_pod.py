@@ -12,9 +12,10 @@ from typing import Any
 
 from shardwright.engines import engine_of
 from shardwright.platforms.kubernetes.containers import VOLUME
-from shardwright.platforms.kubernetes.manifests import pods_of
-from shardwright.platforms.kubernetes.ownership import INSTANCE, MANAGED_BY, SHARD
+from shardwright.platforms.kubernetes.ownership import SHARD
+from shardwright.platforms.kubernetes.pod_names import pods_of
 from shardwright.platforms.kubernetes.pods import server_container
+from shardwright.platforms.kubernetes.trial_pod import WAIT, set_of_one
 from shardwright.platforms.survey_script import DiskVerb, disk_command
 from shardwright.rendering import render
 from shardwright.server.appendonly import SWITCHING
@@ -23,7 +24,6 @@ from shardwright.spec.model import ClusterSpec
 DISK = "shardwright/disk"
 """The label of these pods and their StatefulSets. They lack the labels by which Services and deploys find members."""
 _SERVER_CONFIG = "/etc/shardwright/server.conf"
-_WAIT = "trap exit TERM; while :; do sleep 3600 & wait; done"
 _CONTAINER_FIELDS = ("name", "image", "imagePullPolicy", "resources", "securityContext")
 _NOT_FOR_DISK = ("initContainers", "topologySpreadConstraints", "readinessGates")
 _REQUIRED = "requiredDuringSchedulingIgnoredDuringExecution"
@@ -79,8 +79,6 @@ def disk_set(
         resources: the resources of its container; None for those of a server.
         repelled: the pods of its shard that must stay as far from it as from the server.
     """
-    members, own = (INSTANCE, MANAGED_BY, SHARD), {DISK: cluster, f"{DISK}-set": name}
-    labels = {key: value for key, value in template["metadata"]["labels"].items() if key not in members} | own
     pod = {key: value for key, value in template["spec"].items() if key not in _NOT_FOR_DISK}
     affinity = {key: value for key, value in pod.get("affinity", {}).items() if key == "nodeAffinity"}
     if node:
@@ -97,18 +95,8 @@ def disk_set(
         "affinity": affinity,
         "containers": [_container(server_container(template), resources)],
         "volumes": [{"name": "data", "persistentVolumeClaim": {"claimName": claim}}, {"name": "tmp", "emptyDir": {}}],
-        "terminationGracePeriodSeconds": 1,
     }
-    return {
-        "apiVersion": "apps/v1",
-        "kind": "StatefulSet",
-        "metadata": {"name": name, "labels": labels},
-        "spec": {
-            "serviceName": name,
-            "selector": {"matchLabels": own},
-            "template": {"metadata": template["metadata"] | {"labels": labels}, "spec": pod},
-        },
-    }
+    return set_of_one(name, template, {DISK: cluster, f"{DISK}-set": name}, pod)
 
 
 def shard_topology_key(template: Mapping[str, Any]) -> str:
@@ -125,4 +113,4 @@ def _container(server: Mapping[str, Any], resources: Mapping[str, Any] | None) -
     if resources is not None:
         container["resources"] = resources
     mounts = [mount for mount in server["volumeMounts"] if mount["name"] in ("data", "tmp")]
-    return container | {"command": ["sh", "-c", _WAIT], "volumeMounts": mounts}
+    return container | {"command": ["sh", "-c", WAIT], "volumeMounts": mounts}

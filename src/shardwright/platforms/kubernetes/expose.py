@@ -21,7 +21,7 @@ from shardwright.model.plan import Hazard
 from shardwright.model.process import Needs
 from shardwright.platforms.kubernetes.containers import service_name
 from shardwright.platforms.kubernetes.image_change import version_of_image
-from shardwright.platforms.kubernetes.pod_names import set_name
+from shardwright.platforms.kubernetes.pod_names import pods_of, set_name
 from shardwright.platforms.kubernetes.pods import PodState
 from shardwright.spec.model import ClusterSpec
 from shardwright.spec.model.expose import POD, PORTS_PER_SHARD, Expose, OuterAddress, ServiceType
@@ -96,10 +96,10 @@ def balancer_hosts(service: Mapping[str, Any]) -> list[str]:
 
 def with_addresses(spec: ClusterSpec, addresses: Collection[OuterAddress]) -> ClusterSpec:
     """The spec with the addresses of its outer Services."""
-    assert spec.kubernetes is not None
-    assert spec.kubernetes.expose is not None
-    expose = replace(spec.kubernetes.expose, addresses=tuple(sorted(addresses)))
-    return replace(spec, kubernetes=replace(spec.kubernetes, expose=expose))
+    kube = pods_of(spec)
+    assert kube.expose is not None
+    expose = replace(kube.expose, addresses=tuple(sorted(addresses)))
+    return replace(spec, kubernetes=replace(kube, expose=expose))
 
 
 def address_lines(spec: ClusterSpec, needs: Needs, members: Mapping[str, int]) -> list[str]:
@@ -145,8 +145,7 @@ def announcements(
 
     The hostname is never empty: as long as one server prefers hostnames, it would send clients to ``?``.
     """
-    assert spec.kubernetes is not None
-    kube, settings = spec.kubernetes, {}
+    kube, settings = pods_of(spec), {}
     port = "cluster-announce-client-port" if spec.tls is None else "cluster-announce-client-tls-port"
     for pod, host in inner.items():
         address = outer.get(pod) or OuterAddress(pod, host if spec.tls is None else service_name(kube, pod), kube.port)
@@ -165,8 +164,7 @@ def refuse_old_engine(spec: ClusterSpec, needs: Needs, pods: Collection[PodState
     expose = expose_of(spec)
     if expose is None or expose.type is not ServiceType.NODE_PORT or not needs.address_per_server:
         return
-    assert spec.kubernetes is not None
-    for image in sorted({spec.kubernetes.image, *(pod.image for pod in pods)}):
+    for image in sorted({pods_of(spec).image, *(pod.image for pod in pods)}):
         version = version_of_image(image)
         if (version or VersionRange.parse(spec.engine.version).low) >= _CLIENT_PORTS_SINCE:
             continue

@@ -14,6 +14,7 @@ from shardwright.engines.settings import UNCHECKED
 from shardwright.engines.upgrade_paths import product_switch
 from shardwright.errors import PlanError
 from shardwright.model.consent import missing_consent
+from shardwright.platforms.kubernetes.pod_names import pods_of
 from shardwright.platforms.kubernetes.pods import PodState
 from shardwright.spec.model import ClusterSpec
 
@@ -27,11 +28,10 @@ def version_of_image(image: str) -> Version | None:
 
 def unknown_settings(spec: ClusterSpec, pods: Iterable[PodState]) -> dict[str, frozenset[str]]:
     """For each pod with another image than `spec`, the settings with which its server would not start, if any."""
-    assert spec.kubernetes is not None
     unknown = {}
     for pod in pods:
         named = _NAMED.search(pod.image)
-        if named is None or pod.leaving or pod.has_image(spec.kubernetes.image):
+        if named is None or pod.leaving or pod.has_image(pods_of(spec).image):
             continue
         engine, version, names = engine_of(named[1]), Version.parse(named[2]), set()
         for name, value in spec.settings:

@@ -10,7 +10,7 @@ from dataclasses import replace
 
 from shardwright.engines import Version, VersionRange, engine_of, tables_in
 from shardwright.errors import PlanError
-from shardwright.platforms.kubernetes.manifests import pods_of
+from shardwright.platforms.kubernetes.pod_names import pods_of
 from shardwright.platforms.kubernetes.pods import PodState
 from shardwright.server.config_lines import values_of
 from shardwright.server.rejected_lines import rejected_lines

@@ -7,7 +7,7 @@ from dataclasses import field
 from datetime import datetime
 
 from shardwright.model.frozen import frozen
-from shardwright.platforms.kubernetes.pods import Object
+from shardwright.platforms.kubernetes.pods import Object, container_statuses
 
 JOB = "shardwright/job"
 """The label of these Jobs and their pods. Its value is also the name of the container that does the work."""
@@ -73,7 +73,7 @@ def job_state(job: Object, pods: Iterable[Object], warnings: Mapping[str, tuple[
     }
     # It is only Failed when its pods have ended, which they never do on a dead node.
     failed = conditions.get("Failed") or conditions.get("FailureTarget")
-    states = [(one["name"], one.get("state") or {}) for pod in own for one in _containers(pod)]
+    states = [(one["name"], one.get("state") or {}) for pod in own for one in container_statuses(pod)]
     running = any("running" in state for _, state in states)
     newest = own[-1] if own else job
     return JobState(
@@ -103,11 +103,6 @@ def _owner(pod: Object) -> str:
     return next((str(owner["uid"]) for owner in pod["metadata"].get("ownerReferences") or ()), "")
 
 
-def _containers(pod: Object) -> list[Object]:
-    status = pod.get("status") or {}
-    return [*(status.get("initContainerStatuses") or ()), *(status.get("containerStatuses") or ())]
-
-
 def _exit(ended: Object) -> Exit:
     message = (ended.get("message") or "").strip()
     return Exit(ended["exitCode"], ended.get("reason") or "", message, _seconds(ended.get("finishedAt")))
@@ -120,7 +115,7 @@ def _evicted(pods: list[Object]) -> str:
 
 def _obstacle(found: Object, warnings: Mapping[str, tuple[str, str]]) -> str:
     """What Kubernetes says about a pod that does not run, or about a Job without one."""
-    for container in _containers(found):
+    for container in container_statuses(found):
         waiting = (container.get("state") or {}).get("waiting") or {}
         if waiting.get("reason") and waiting["reason"] not in _STARTING:
             return f"{waiting['reason']}: {waiting.get('message', '')}"

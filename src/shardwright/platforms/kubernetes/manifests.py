@@ -28,9 +28,10 @@ from shardwright.platforms.kubernetes.containers import (
 from shardwright.platforms.kubernetes.expose import address_lines, service_values
 from shardwright.platforms.kubernetes.module_pods import variable_of, without_modules
 from shardwright.platforms.kubernetes.network_policy import egress_policy, policy_values
+from shardwright.platforms.kubernetes.node_fit import HOST_LABEL, ZONE_LABEL
 from shardwright.platforms.kubernetes.patches import patched, patched_labels
 from shardwright.platforms.kubernetes.pending_files import SHARED, PendingFiles
-from shardwright.platforms.kubernetes.pod_names import set_name, shards_of
+from shardwright.platforms.kubernetes.pod_names import pod_names, pods_of, set_name, shards_of
 from shardwright.platforms.kubernetes.static_volumes import StaticVolume, static_volumes
 from shardwright.rendering import render
 from shardwright.server.appendonly import with_appendonly
@@ -38,7 +39,6 @@ from shardwright.server.running_settings import SECRETS
 from shardwright.spec.checks.kubernetes import service_domain
 from shardwright.spec.model import ClusterSpec, Domain, KubernetesSpec
 
-HOST_LABEL, ZONE_LABEL = "kubernetes.io/hostname", "topology.kubernetes.io/zone"
 _APART = {Domain.HOST: HOST_LABEL, Domain.ZONE: ZONE_LABEL}
 LINGER = 3
 """Seconds that a pod still serves after it has left its Service. Each kube-proxy sends it clients for a second or two."""
@@ -120,12 +120,6 @@ def pod_labels(spec: ClusterSpec) -> list[dict[str, str]]:
     return [labels | {"shardwright/shard": shard} for shard in shards_of(spec)]
 
 
-def pods_of(spec: ClusterSpec) -> KubernetesSpec:
-    """The section `kubernetes` of `cluster.yml`. `load` makes sure that it exists on this platform."""
-    assert spec.kubernetes is not None
-    return spec.kubernetes
-
-
 def public_configuration(spec: ClusterSpec, processes: Sequence[Process]) -> str:
     """The configuration of the servers, without users, passwords, and the address that each server announces."""
     return "\n".join(_configuration(spec, processes[0])[0])
@@ -167,7 +161,7 @@ def _manifests(
     yield _made("Service", f"{spec.name}-nodes", "service-nodes", common)
     yield _made("Service", spec.name, "service-clients", common)
     for shard, count in members.items():
-        for pod in (f"{set_name(spec.name, shard)}-{n}" for n in range(count)):
+        for pod in pod_names(spec.name, {shard: count}):
             yield _made("Service", pod, "service-pod", {**common, "pod": pod, "shard": shard})
     for name, outer in service_values(spec, server.needs, members):
         yield replace(_made("Service", name, "service-outside", common | outer), exposes=str(outer["target"]))

@@ -10,9 +10,8 @@ from dataclasses import replace
 
 from shardwright.engines.values import bytes_of
 from shardwright.errors import PlanError
-from shardwright.platforms.kubernetes.manifests import pods_of
 from shardwright.platforms.kubernetes.pending_files import PendingFiles
-from shardwright.platforms.kubernetes.pod_names import declared_seats, shards_of
+from shardwright.platforms.kubernetes.pod_names import declared_seats, pods_of, shards_of
 from shardwright.platforms.kubernetes.pods import PodState
 from shardwright.server.config_lines import values_of
 from shardwright.server.limits import evictable_keys

@@ -9,9 +9,10 @@ from shardwright.model.drift import Drift, Fix, Truth
 from shardwright.model.frozen import frozen
 from shardwright.model.option_words import ENVIRONMENT
 from shardwright.model.report import Finding
-from shardwright.platforms.kubernetes.manifests import pod_labels, pods_of
+from shardwright.platforms.kubernetes.manifests import pod_labels
 from shardwright.platforms.kubernetes.network_policy import egress_policy, fitted, isolating, unnamed_clients
 from shardwright.platforms.kubernetes.ownership import owner
+from shardwright.platforms.kubernetes.pod_names import pods_of
 from shardwright.platforms.kubernetes.pods import Object
 from shardwright.spec.model import ClusterSpec
 

@@ -13,10 +13,11 @@ from dataclasses import replace
 from typing import Any
 
 from shardwright.model.report import Finding, Severity
+from shardwright.platforms.kubernetes.node_fit import holds
+from shardwright.platforms.kubernetes.pods import Object
 from shardwright.spec.model.expose import Expose
 from shardwright.spec.model.policies import EVERYONE, NOBODY, NetworkRules
 
-Object = Mapping[str, Any]
 _Rule = tuple[Any, list[str]]
 """The peers, or None for everyone, and the names of the ports that they reach."""
 _ALL_PODS: list[Object] = [{"namespaceSelector": {}}]
@@ -107,11 +108,4 @@ def _admits_everyone(policy: Object | None) -> bool:
 
 def _selects(selector: Object, labels: Mapping[str, str]) -> bool:
     named = (selector.get("matchLabels") or {}).items() <= labels.items()
-    return named and all(_holds(expression, labels) for expression in selector.get("matchExpressions") or ())
-
-
-def _holds(expression: Object, labels: Mapping[str, str]) -> bool:
-    operator = expression["operator"]
-    if operator in ("Exists", "DoesNotExist"):
-        return (expression["key"] in labels) is bool(operator == "Exists")
-    return (labels.get(expression["key"]) in expression["values"]) is bool(operator == "In")
+    return named and all(holds(rule, labels.get(rule["key"])) for rule in selector.get("matchExpressions") or ())

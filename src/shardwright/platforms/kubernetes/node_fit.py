@@ -3,12 +3,11 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
-from typing import Any
 
-from shardwright.platforms.kubernetes.manifests import ZONE_LABEL
+from shardwright.platforms.kubernetes.pods import Object
 from shardwright.spec.model import Domain
 
-Object = Mapping[str, Any]
+HOST_LABEL, ZONE_LABEL = "kubernetes.io/hostname", "topology.kubernetes.io/zone"
 _DRAINING = ("ToBeDeletedByClusterAutoscaler", "karpenter.sh/disrupted", "karpenter.sh/disruption")
 """The taints that autoscalers set in place of a cordon."""
 
@@ -90,13 +89,14 @@ def _terms(volume: Object) -> list[Object]:
 
 def _matches(node: Object, terms: list[Object]) -> bool:
     def fits(term: Object) -> bool:
-        by_labels = all(_holds(rule, _labels(node).get(rule["key"])) for rule in term.get("matchExpressions") or ())
-        return by_labels and all(_holds(rule, name_of(node)) for rule in term.get("matchFields") or ())
+        by_labels = all(holds(rule, _labels(node).get(rule["key"])) for rule in term.get("matchExpressions") or ())
+        return by_labels and all(holds(rule, name_of(node)) for rule in term.get("matchFields") or ())
 
     return not terms or any(map(fits, terms))
 
 
-def _holds(rule: Object, value: str | None) -> bool:
+def holds(rule: Object, value: str | None) -> bool:
+    """Whether one expression of a selector holds for the value of its key; None stands for a missing key."""
     values = rule.get("values") or []
     match rule["operator"]:
         case "In":

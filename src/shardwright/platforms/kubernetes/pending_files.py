@@ -12,6 +12,7 @@ from dataclasses import field, replace
 from shardwright.engines import VersionRange, engine_of
 from shardwright.model.frozen import frozen
 from shardwright.platforms.kubernetes.image_change import version_of_image
+from shardwright.platforms.kubernetes.pod_names import pods_of
 from shardwright.server.pending_settings import FileChange
 from shardwright.spec.model import ClusterSpec
 
@@ -40,8 +41,7 @@ class PendingFiles:
 
     def texts(self, spec: ClusterSpec, wanted: str) -> dict[str, str]:
         """The configuration files for the ConfigMap, by name."""
-        assert spec.kubernetes is not None
-        version = version_of_image(spec.kubernetes.image) or VersionRange.parse(spec.engine.version)
+        version = version_of_image(pods_of(spec).image) or VersionRange.parse(spec.engine.version)
         engine = engine_of(spec.engine.product.value)
         change = FileChange(self.before, wanted, engine, version, running=True, held=self.held)
         shared = change.text(self.taken)

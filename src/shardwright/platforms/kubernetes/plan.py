@@ -7,7 +7,7 @@ It says which pods need a restart; the mode decides when.
 from __future__ import annotations
 
 from collections.abc import Collection, Mapping, Sequence
-from dataclasses import replace
+from dataclasses import field, replace
 
 from shardwright.errors import PlanError, ShardwrightError
 from shardwright.model.consent import missing_consent
@@ -21,12 +21,12 @@ from shardwright.platforms.kubernetes.expose import KEY, refuse_old_engine, refu
 from shardwright.platforms.kubernetes.image_change import refuse_image_change, unknown_settings
 from shardwright.platforms.kubernetes.image_settings import rejected_by_version, with_new_settings
 from shardwright.platforms.kubernetes.lost_members import missing_fence
-from shardwright.platforms.kubernetes.manifests import pods_of, public_configuration, server_files
+from shardwright.platforms.kubernetes.manifests import public_configuration, server_files
 from shardwright.platforms.kubernetes.memory_change import fitted_to_limits, lower_limit
 from shardwright.platforms.kubernetes.object_changes import ObjectChange, error_of
 from shardwright.platforms.kubernetes.pending_files import PendingFiles
 from shardwright.platforms.kubernetes.pod_memory import refuse_low_default, require_room, resized_pods
-from shardwright.platforms.kubernetes.pod_names import declared_names, pod_names, set_of
+from shardwright.platforms.kubernetes.pod_names import declared_names, pod_names, pods_of, set_of
 from shardwright.platforms.kubernetes.pods import PodState
 from shardwright.platforms.kubernetes.refused_changes import (
     refuse_half_restored,
@@ -82,9 +82,9 @@ class Rollout:
     new: Sequence[str]
     all_run: bool
     surplus: Sequence[str]
-    refusals: Sequence[ShardwrightError]
-    findings: Sequence[Finding]
-    repairs: Repairs
+    refusals: Sequence[ShardwrightError] = ()
+    findings: Sequence[Finding] = ()
+    repairs: Repairs = field(default_factory=Repairs)
 
     @property
     def absent_surplus(self) -> list[str]:
@@ -102,7 +102,7 @@ class Rollout:
         """The running pods whose StatefulSet gets another image."""
         pods, image = self.snapshot.pods, pods_of(self.blueprint.spec).image
         sets = [change for change in self.changes if change.manifest.kind == "StatefulSet"]
-        paths = [field.path for change in sets for field in change.fields]
+        paths = [one.path for change in sets for one in change.fields]
         created = {change.manifest.name for change in sets if not change.fields}
         has_orphans = any(set_of(name) in created for name in pods)
         if not has_orphans and not any(path.startswith("spec.template.spec.containers") for path in paths):
@@ -187,9 +187,6 @@ def plan_rollout(
         new=new,
         all_run=all_run,
         surplus=surplus,
-        refusals=(),
-        findings=(),
-        repairs=Repairs(),
     )
     refusals, findings = _judge(rollout, allowed, skipped)
     repairs = plan_repairs(blueprint, snapshot, refusals)

@@ -8,8 +8,8 @@ from shardwright.errors import PlanError
 from shardwright.model.option_words import ENVIRONMENT
 from shardwright.model.report import Finding, Report, Severity
 from shardwright.platforms.kubernetes.coming_restarts import OLD_TEMPLATE, restart_reason
-from shardwright.platforms.kubernetes.manifests import pods_of
 from shardwright.platforms.kubernetes.memory_change import lower_limit, maxmemory_of, oversized_settings, saves
+from shardwright.platforms.kubernetes.pod_names import pods_of
 from shardwright.platforms.kubernetes.pods import Object, PodState, memory_limit, server_container
 from shardwright.server.fork_memory import Limit, MemoryRoom, fork_findings, members
 from shardwright.spec.memory_room import fitting_maxmemory, most

@@ -6,10 +6,10 @@ replaces it.
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Mapping
 
 from shardwright.model.seat import Seat
-from shardwright.spec.model import ClusterSpec
+from shardwright.spec.model import ClusterSpec, KubernetesSpec
 
 
 def set_name(cluster: str, shard: str) -> str:
@@ -32,12 +32,16 @@ def declared_seats(spec: ClusterSpec) -> tuple[Seat, ...]:
 
     Until then, each seat has a host and zone of its own.
     """
-    return tuple(_declared(spec))
+    seats = []
+    for shard in shards_of(spec):
+        for name in pod_names(spec.name, {shard: 1 + spec.replicas}):
+            seats.append(Seat(name, host=name, zone=name, shard=shard))
+    return tuple(seats)
 
 
 def declared_names(spec: ClusterSpec) -> list[str]:
     """The names of the pods that `cluster.yml` asks for."""
-    return [seat.name for seat in _declared(spec)]
+    return [seat.name for seat in declared_seats(spec)]
 
 
 def pod_names(cluster: str, members: Mapping[str, int]) -> list[str]:
@@ -45,13 +49,12 @@ def pod_names(cluster: str, members: Mapping[str, int]) -> list[str]:
     return [f"{set_name(cluster, shard)}-{n}" for shard, count in members.items() for n in range(count)]
 
 
-def _declared(spec: ClusterSpec) -> Iterator[Seat]:
-    for shard in shards_of(spec):
-        for member in range(1 + spec.replicas):
-            name = f"{set_name(spec.name, shard)}-{member}"
-            yield Seat(name, host=name, zone=name, shard=shard)
-
-
 def set_of(pod: str) -> str:
     """The name of the StatefulSet of this pod."""
     return pod.rpartition("-")[0]
+
+
+def pods_of(spec: ClusterSpec) -> KubernetesSpec:
+    """The section `kubernetes` of `cluster.yml`. `load` makes sure that it exists on this platform."""
+    assert spec.kubernetes is not None
+    return spec.kubernetes

@@ -155,7 +155,7 @@ def pod_state(pod: Object) -> PodState:
     """Read a pod from its API object."""
     meta, spec, status = pod["metadata"], pod["spec"], pod.get("status") or {}
     labels = meta.get("labels") or {}
-    every = (*(status.get("initContainerStatuses") or ()), *(status.get("containerStatuses") or ()))
+    every = container_statuses(pod)
     others = {one.get("name"): one for one in every}
     container = server_container(pod)
     server: Object = others.pop(container.get("name"), {})
@@ -190,6 +190,12 @@ def pod_state(pod: Object) -> PodState:
         oom_kills=tuple(_oom_kills(every)),
         unrequested=tuple(name for name in ("cpu", "memory") if name not in _requests(container) | _requests(spec)),
     )
+
+
+def container_statuses(pod: Object) -> list[Object]:
+    """The statuses of all containers of a pod, also of its init containers."""
+    status = pod.get("status") or {}
+    return [*(status.get("initContainerStatuses") or ()), *(status.get("containerStatuses") or ())]
 
 
 def memory_limit(part: Object) -> int:

@@ -10,7 +10,7 @@ import posixpath
 from collections.abc import Iterator, Mapping
 
 from shardwright.model.frozen import frozen
-from shardwright.platforms.kubernetes.pod_names import pod_names
+from shardwright.platforms.kubernetes.pod_names import pod_names, pods_of
 from shardwright.spec.model import ClusterSpec, Domain, HostSpec
 from shardwright.spec.model.policies import USER
 
@@ -36,8 +36,7 @@ class StaticVolume:
 
 def static_volumes(spec: ClusterSpec, members: Mapping[str, int]) -> Iterator[StaticVolume]:
     """The volumes for these numbers of pods by shard; none if a provisioner makes them."""
-    kube = spec.kubernetes
-    assert kube is not None
+    kube = pods_of(spec)
     ids = kube.security_context
     owner = f"{ids.get('runAsUser', USER)}:{ids.get('fsGroup', ids.get('runAsGroup', USER))}"
     if (export := kube.export) is not None:

@@ -7,17 +7,14 @@ their class until the wanted one is known to work: a member has a volume of it, 
 from __future__ import annotations
 
 from collections.abc import Collection, Iterator, Mapping
-from typing import Any
 
 from shardwright.model.drift import Drift, Fix, Truth
 from shardwright.model.frozen import frozen
 from shardwright.model.report import Finding, Severity
 from shardwright.model.wording import count
-from shardwright.platforms.kubernetes.manifests import pods_of
-from shardwright.platforms.kubernetes.pod_names import declared_seats
+from shardwright.platforms.kubernetes.pod_names import declared_seats, pods_of
+from shardwright.platforms.kubernetes.pods import Object
 from shardwright.spec.model import ClusterSpec
-
-Object = Mapping[str, Any]
 
 TRIED = "shardwright/tried-class"
 """The annotation of claims that names a class whose trial has passed. The user sets it."""

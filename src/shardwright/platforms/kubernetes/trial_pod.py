@@ -9,8 +9,9 @@ from typing import Any
 
 from shardwright.engines import engine_of
 from shardwright.model.process import SERVER
-from shardwright.platforms.kubernetes.manifests import pods_of
-from shardwright.platforms.kubernetes.ownership import INSTANCE, MANAGED_BY
+from shardwright.platforms.kubernetes.ownership import INSTANCE, MANAGED_BY, SHARD
+from shardwright.platforms.kubernetes.pod_names import pods_of
+from shardwright.platforms.kubernetes.pods import Object
 from shardwright.platforms.kubernetes.template_changes import pull_policies
 from shardwright.platforms.module_trial import trial_script
 from shardwright.rendering import render
@@ -21,6 +22,7 @@ TRIAL = "shardwright/module-trial"
 """The label of the trial pod. It lacks the labels by which Services and deploys find members."""
 LOADED = "modules loaded"
 STARTED = "started:"
+WAIT = "trap exit TERM; while :; do sleep 3600 & wait; done"
 _TRY_IMAGE = f"""\
 exec >/dev/termination-log 2>&1
 has() {{ command -v "$1" >/dev/null; }}
@@ -94,7 +96,7 @@ def image_set(
 def waiting_set(spec: ClusterSpec, name: str, template: Mapping[str, Any], architecture: str) -> dict[str, Any]:
     """Like `trial_set`, with a small pod that only waits, on a node of this architecture."""
     fields = {
-        "command": ["sh", "-c", "trap exit TERM; while :; do sleep 3600 & wait; done"],
+        "command": ["sh", "-c", WAIT],
         "resources": json.loads(pods_of(spec).sidecar_resources),
     }
     manifest = _single_set(spec, name, template, fields)
@@ -112,30 +114,35 @@ def _single_set(
     spec: ClusterSpec, set_name: str, template: Mapping[str, Any], fields: Mapping[str, Any]
 ) -> dict[str, Any]:
     """`fields` replace those of the server's container."""
-    pod, own = deepcopy(template["spec"]), {TRIAL: spec.name}
+    pod = deepcopy(template["spec"])
     server = next(one for one in pod["containers"] if one["name"] == SERVER)
     container = {name: value for name, value in server.items() if name not in _NOT_FOR_TRIAL}
     container["volumeMounts"] = [mount for mount in server["volumeMounts"] if mount["mountPath"] != "/etc/hosts"]
-    members = (INSTANCE, MANAGED_BY, "shardwright/shard")
-    labels = {name: value for name, value in template["metadata"]["labels"].items() if name not in members}
     volumes = [volume for volume in pod["volumes"] if volume["name"] not in _OUR_VOLUMES]
     empty = [{"name": name, "emptyDir": {}} for name in _OUR_VOLUMES]
     pod |= {
         "containers": [{**container, **fields}],
         "initContainers": [one for one in pod.get("initContainers", ()) if one["name"] not in _OUR_CONTAINERS],
         "volumes": [*volumes, *empty],
-        "terminationGracePeriodSeconds": 1,
     }
     pod.pop("topologySpreadConstraints", None)
     pod.get("affinity", {}).pop("podAntiAffinity", None)
+    return set_of_one(set_name, template, {TRIAL: spec.name}, pod)
+
+
+def set_of_one(name: str, template: Object, own: dict[str, str], pod: Object) -> dict[str, Any]:
+    """A StatefulSet with one `pod`. It has the labels of the servers' `template`, with its `own` for those of members."""
+    members = (INSTANCE, MANAGED_BY, SHARD)
+    labels = {key: value for key, value in template["metadata"]["labels"].items() if key not in members} | own
+    metadata, spec = template["metadata"] | {"labels": labels}, {**pod, "terminationGracePeriodSeconds": 1}
     return {
         "apiVersion": "apps/v1",
         "kind": "StatefulSet",
-        "metadata": {"name": set_name, "labels": labels | own},
+        "metadata": {"name": name, "labels": labels},
         "spec": {
-            "serviceName": set_name,
+            "serviceName": name,
             "selector": {"matchLabels": own},
-            "template": {"metadata": template["metadata"] | {"labels": labels | own}, "spec": pod},
+            "template": {"metadata": metadata, "spec": spec},
         },
     }
 

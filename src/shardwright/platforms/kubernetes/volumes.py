@@ -17,9 +17,9 @@ from shardwright.model.hazard_kind import HazardKind
 from shardwright.model.plan import Hazard
 from shardwright.model.report import Finding, Severity
 from shardwright.model.wording import count
-from shardwright.platforms.kubernetes.manifests import Manifest, existing_claim, pods_of
+from shardwright.platforms.kubernetes.manifests import Manifest, existing_claim
 from shardwright.platforms.kubernetes.ownership import MARK, labels_of
-from shardwright.platforms.kubernetes.pod_names import declared_names, set_name, shards_of
+from shardwright.platforms.kubernetes.pod_names import declared_names, pods_of, set_name, shards_of
 from shardwright.platforms.kubernetes.pods import Object, PodState
 from shardwright.platforms.kubernetes.pruning import missing_protection
 from shardwright.platforms.kubernetes.snapshot import Snapshot

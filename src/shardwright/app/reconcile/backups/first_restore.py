@@ -29,7 +29,7 @@ from shardwright.platforms.kubernetes.control.own_objects import read_objects
 from shardwright.platforms.kubernetes.control.records.reconciler_status import read_fields, write_status
 from shardwright.platforms.kubernetes.control.storage.restores import claims_of_pods, is_closed, read_records
 from shardwright.platforms.kubernetes.jobs import JobState
-from shardwright.platforms.kubernetes.manifests import pods_of
+from shardwright.platforms.kubernetes.pod_names import pods_of
 from shardwright.ports import Clock
 from shardwright.waiting import Wait
 

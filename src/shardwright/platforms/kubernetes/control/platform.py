@@ -63,14 +63,14 @@ from shardwright.platforms.kubernetes.control.rollout.supervisor import PodSuper
 from shardwright.platforms.kubernetes.control.rollout.take_snapshot import completed, read_policies, read_snapshot
 from shardwright.platforms.kubernetes.control.storage.unreached_data import data_not_reached
 from shardwright.platforms.kubernetes.control.storage.volumes import read_claims
-from shardwright.platforms.kubernetes.manifests import pods_of, public_configuration, tls_secret
+from shardwright.platforms.kubernetes.manifests import public_configuration, tls_secret
 from shardwright.platforms.kubernetes.module_pods import unloaded_findings
 from shardwright.platforms.kubernetes.namespace_policies import fitted_policies
 from shardwright.platforms.kubernetes.nodes import unchecked_nodes
 from shardwright.platforms.kubernetes.object_changes import rows_of
 from shardwright.platforms.kubernetes.plan import plan_rollout
 from shardwright.platforms.kubernetes.pod_memory import memory_findings, pod_fork_findings
-from shardwright.platforms.kubernetes.pod_names import declared_names, declared_seats
+from shardwright.platforms.kubernetes.pod_names import declared_names, declared_seats, pods_of
 from shardwright.platforms.kubernetes.pod_requests import request_findings
 from shardwright.platforms.kubernetes.pods import PodState
 from shardwright.platforms.kubernetes.snapshot import Snapshot

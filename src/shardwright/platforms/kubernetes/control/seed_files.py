@@ -17,7 +17,7 @@ from shardwright.platforms.kubernetes.control.client.rights import may_exec
 from shardwright.platforms.kubernetes.control.platform import KubernetesPlatform
 from shardwright.platforms.kubernetes.control.pods.watch_pods import read_pods, selector
 from shardwright.platforms.kubernetes.control.storage.restores import write_record
-from shardwright.platforms.kubernetes.pod_names import declared_seats
+from shardwright.platforms.kubernetes.pod_names import declared_names
 from shardwright.platforms.seed_files import DIFFERS, STALL_SECONDS
 from shardwright.ports import Clock, RequireLock
 from shardwright.spec.model import ClusterSpec
@@ -37,7 +37,7 @@ _LAST_WORDS = 400
 
 def can_enter_pods(api: Api, spec: ClusterSpec) -> bool:
     """Whether this user may run commands in the servers' pods. Only a try shows what admission policies say."""
-    if not may_exec(api, [seat.name for seat in declared_seats(spec)]):
+    if not may_exec(api, declared_names(spec)):
         return False
     running = [pod.name for pod in read_pods(api, spec.name).values() if pod.running]
     try:

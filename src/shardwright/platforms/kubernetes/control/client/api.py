@@ -251,6 +251,13 @@ class Api:
             return False
         return True
 
+    def patch(self, kind: str, name: str, fields: Object, **query: str) -> None:
+        """Merge `fields` into an object. Raises the errors of `read`, also if the object does not exist."""
+        try:
+            self.send("PATCH", self.path(kind, name), json.dumps(fields), query=query, kind="merge-patch+json")
+        except Status as status:
+            raise self.error(status) from None
+
     def mark(self, kind: str, name: str, **metadata: Mapping[str, str | None]) -> bool:
         """Set `labels` or `annotations` of an object; the value None removes one. Returns whether the object exists."""
         try:

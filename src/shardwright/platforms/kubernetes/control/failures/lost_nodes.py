@@ -17,10 +17,9 @@ from typing import Any
 
 from shardwright.model.hazard_kind import HazardKind
 from shardwright.platforms.kubernetes.control.client.api import Api, Object, if_allowed
-from shardwright.platforms.kubernetes.control.nodes.label_nodes import read_nodes
 from shardwright.platforms.kubernetes.lost_members import OUT_OF_SERVICE, LostMember, LostNode, release_text
-from shardwright.platforms.kubernetes.manifests import pods_of
 from shardwright.platforms.kubernetes.node_fit import can_mount, is_cordoned, name_of, only_node, readiness, taints
+from shardwright.platforms.kubernetes.pod_names import pods_of
 from shardwright.platforms.kubernetes.pods import PodState
 from shardwright.platforms.kubernetes.volumes import has_new_volume, pods_with_data
 from shardwright.spec.model import ClusterSpec
@@ -39,7 +38,7 @@ def lost_members(
         ShardwrightError: the API server rejects a request.
     """
     names = sorted({*pods, *pods_with_data(spec.name, claims)})
-    nodes = if_allowed(lambda: read_nodes(api)) if names else None
+    nodes = if_allowed(lambda: api.objects("Node")) if names else None
     if not nodes:
         return []
     lost, members = _lost_among(nodes), []
@@ -81,7 +80,7 @@ def lost_members(
 
 def lost_nodes(api: Api) -> dict[str, LostNode]:
     """The nodes that are silent or out of service, by name; empty if we lack the right to read nodes."""
-    return _lost_among(if_allowed(lambda: read_nodes(api)) or ())
+    return _lost_among(if_allowed(lambda: api.objects("Node")) or ())
 
 
 def read_volume(api: Api, claim: Mapping[str, Any] | None) -> Object | None:

@@ -12,7 +12,7 @@ from shardwright.platforms.kubernetes.control.client.api import Api
 from shardwright.platforms.kubernetes.control.failures.lost_nodes import lost_nodes
 from shardwright.platforms.kubernetes.control.pods.watch_pods import PodWait, read_pods, read_revisions
 from shardwright.platforms.kubernetes.lost_members import taint_command
-from shardwright.platforms.kubernetes.manifests import pods_of
+from shardwright.platforms.kubernetes.pod_names import pods_of
 from shardwright.platforms.kubernetes.pods import remedy
 from shardwright.spec.model import ClusterSpec
 

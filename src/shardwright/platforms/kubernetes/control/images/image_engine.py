@@ -18,6 +18,7 @@ from shardwright.errors import ApplyError
 from shardwright.platforms.kubernetes.control.client.api import Api, Status
 from shardwright.platforms.kubernetes.control.client.port_forward import PodStreams
 from shardwright.platforms.kubernetes.control.pods.trial_sets import LIMIT, START_LIMIT, end_trials
+from shardwright.platforms.kubernetes.oci_archive import ARCHITECTURES
 from shardwright.platforms.kubernetes.pods import HOPELESS, pod_state
 from shardwright.platforms.kubernetes.trial_pod import TRIAL, copy_command, waiting_set
 from shardwright.ports import Clock
@@ -26,7 +27,6 @@ from shardwright.waiting import Wait
 
 STALL_SECONDS = 120.0
 _PIECE, _LONGEST_LINE = 2**20, 4096
-_ARCHITECTURES = {"x86_64": "amd64", "aarch64": "arm64"}
 _SEND = """\
 send() {
     for file in "$@"; do
@@ -51,7 +51,7 @@ def fetch_engine(api: Api, clock: Clock, spec: ClusterSpec, template: Mapping[st
     prefix = f"{spec.name[:38]}-engine-"
     end_trials(api, spec.name, prefix)
     name, machine = prefix + uuid4().hex[:6], platform.machine()
-    manifest = waiting_set(spec, name, template, _ARCHITECTURES.get(machine, machine))
+    manifest = waiting_set(spec, name, template, ARCHITECTURES.get(machine, machine))
     script = f"{shlex.join(copy_command(spec, '/tmp/engine'))} || exit\n{_SEND}"  # noqa: S108 - the pod's own
     try:
         api.send("POST", api.path("StatefulSet"), json.dumps(manifest))

@@ -4,19 +4,10 @@ from __future__ import annotations
 
 from collections.abc import Collection, Mapping
 
-from shardwright.platforms.kubernetes.control.client.api import Api, Object
+from shardwright.platforms.kubernetes.control.client.api import Api
 from shardwright.spec.checks.kubernetes import READY, node_label
 
 Labels = Mapping[str, Mapping[str, str]]
-
-
-def read_nodes(api: Api) -> list[Object]:
-    """Read all nodes.
-
-    Raises:
-        ShardwrightError: we lack the right to read nodes.
-    """
-    return api.objects("Node")
 
 
 def node_labels(api: Api) -> Labels:
@@ -25,7 +16,7 @@ def node_labels(api: Api) -> Labels:
     Raises:
         ShardwrightError: we lack the right to read nodes.
     """
-    return {node["metadata"]["name"]: node["metadata"].get("labels") or {} for node in read_nodes(api)}
+    return {node["metadata"]["name"]: node["metadata"].get("labels") or {} for node in api.objects("Node")}
 
 
 def label_nodes(api: Api, labels: Labels, cluster: str, ready: Collection[str]) -> tuple[str, ...]:

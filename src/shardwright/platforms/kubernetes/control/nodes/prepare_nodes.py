@@ -9,7 +9,6 @@ from collections.abc import Callable, Mapping, Sequence
 from typing import TypeVar
 
 from shardwright.errors import ApplyError, ObservationError, ShardwrightError, merged
-from shardwright.model.frozen import frozen
 from shardwright.model.placement import PlaceForecast
 from shardwright.model.script_output import Output
 from shardwright.parallel import run_parallel
@@ -23,18 +22,10 @@ AT_ONCE = 8
 A = TypeVar("A")
 
 
-@frozen
-class PreparedNode:
-    """A node that is ready for pods, and the changes that were made, as text."""
-
-    node: HostSpec
-    changes: tuple[str, ...]
-
-
 def prepare_nodes(
     nodes: Sequence[HostSpec], image: NodeImage | None, shell: Shell, now: Callable[[], float], *, nfs: bool = False
-) -> tuple[PreparedNode, ...]:
-    """Prepare nodes, several at a time.
+) -> list[str]:
+    """Prepare nodes, several at a time. Returns the changes as text.
 
     Args:
         nodes: the nodes, with their SSH settings.
@@ -49,16 +40,16 @@ def prepare_nodes(
     """
     states, digest = _look(nodes, image, shell, now)
 
-    def prepared(node: HostSpec) -> PreparedNode:
+    def prepared(node: HostSpec) -> list[str]:
         state, began = states[node], now()
         if missing := tuple(lacks(image, state, nfs=nfs, digest=digest)):
             state = _state(node, shell.change(node, prepare(image, missing), seconds=PREPARE_SECONDS), began, now())
         if left := tuple(lacks(image, state, nfs=nfs, digest=digest)):
             text = f"{node.name}: after all changes it still needs: {'; '.join(lack.text for lack in left)}"
             raise ApplyError("node-not-ready", text, hint="something else on the node changes it back: look for it")
-        return PreparedNode(node, tuple(lack.text for lack in missing))
+        return [f"{node.name}: {lack.text}" for lack in missing]
 
-    return tuple(on_each(nodes, prepared))
+    return [text for texts in on_each(nodes, prepared) for text in texts]
 
 
 def forecast_nodes(

@@ -15,7 +15,7 @@ from shardwright.model.log import SECOND, LogLine, LogQuery
 from shardwright.model.process import SERVER, seat_name
 from shardwright.model.seat import Seat
 from shardwright.platforms.kubernetes.control.client.api import Api, Object, Status
-from shardwright.platforms.kubernetes.pods import pod_state
+from shardwright.platforms.kubernetes.pods import container_statuses, pod_state
 
 _TIME = re.compile(r"(\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d)(?:\.(\d{1,9}))?(Z|[+-]\d\d:\d\d) ?")
 _NO_CONTAINER = (400, 404)
@@ -67,8 +67,7 @@ class ContainerLogs:
         if pod is None:
             text = f"{self.source}: there is no such pod, and Kubernetes keeps no log of a deleted one"
             raise ObservationError("log-missing", text, hint=f"kubectl get statefulsets -n {self.api.namespace}")
-        found = pod.get("status") or {}
-        for status in (*found.get("initContainerStatuses", ()), *found.get("containerStatuses", ())):
+        for status in container_statuses(pod):
             if status["name"] == self._container and ("running" in status.get("state", {}) or _end(status)):
                 return dict(status)
         state = pod_state(pod)

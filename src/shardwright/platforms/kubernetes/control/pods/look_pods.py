@@ -16,13 +16,11 @@ from shardwright.model.report import Finding, Severity
 from shardwright.model.seat import Seat
 from shardwright.platforms.kubernetes.containers import service_name
 from shardwright.platforms.kubernetes.control.client.api import Api, Object, if_allowed
-from shardwright.platforms.kubernetes.control.nodes.label_nodes import read_nodes
 from shardwright.platforms.kubernetes.control.own_objects import read_objects
 from shardwright.platforms.kubernetes.expose import LABEL, announcements, placed
-from shardwright.platforms.kubernetes.manifests import ZONE_LABEL, pods_of
-from shardwright.platforms.kubernetes.node_fit import is_cordoned, name_of
+from shardwright.platforms.kubernetes.node_fit import ZONE_LABEL, is_cordoned, name_of
 from shardwright.platforms.kubernetes.ownership import labels_of
-from shardwright.platforms.kubernetes.pod_names import declared_seats
+from shardwright.platforms.kubernetes.pod_names import declared_names, pods_of
 from shardwright.platforms.kubernetes.pods import PodState, pod_state
 from shardwright.spec.model import ClusterSpec, Domain
 from shardwright.spec.model.expose import OuterAddress
@@ -67,14 +65,14 @@ class Places:
         Raises:
             PlanError: ``adopted-pods-missing``: there are none of either.
         """
-        nodes, port = if_allowed(lambda: read_nodes(api)), pods_of(spec).port
+        nodes, port = if_allowed(lambda: api.objects("Node")), pods_of(spec).port
         zones = {name_of(node): labels_of(node).get(ZONE_LABEL, "") for node in nodes} if nodes is not None else None
         cordoned = {name_of(node) for node in nodes or () if is_cordoned(node)}
         labels = pods_of(spec).adopt
         adopted = sorted(map(pod_state, read_adopted(api, labels)), key=lambda pod: pod.name) if labels else []
         if labels and not adopted and not pods:
             raise none_to_adopt(api, labels)
-        surplus = {*pods} - {seat.name for seat in declared_seats(spec)} if needs.surplus_marked else set()
+        surplus = {*pods} - {*declared_names(spec)} if needs.surplus_marked else set()
         self.findings = (*_doubts(spec, zones, pods.values()), *_moving(spec, adopted))
         self.seats = tuple(
             Seat(

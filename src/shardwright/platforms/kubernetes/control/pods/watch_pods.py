@@ -10,6 +10,7 @@ Without the pod, another member could get its volume on the same node. Then only
 from __future__ import annotations
 
 from collections.abc import Callable, Collection, Iterable, Mapping
+from dataclasses import dataclass, field
 from uuid import uuid4
 
 from shardwright.errors import ApplyError
@@ -92,10 +93,11 @@ class FirstStarts:
         return [pod for pod in read_pods(self._api, self._cluster).values() if pod.starting]
 
 
+@dataclass
 class PodWait:
     """Waits for the pods of one cluster.
 
-    Args:
+    Attributes:
         api: the API, with the namespace of the cluster.
         clock: tells the time and waits.
         cluster: name of the cluster.
@@ -104,24 +106,18 @@ class PodWait:
         work: tells how far the last saves of these pods are.
     """
 
-    def __init__(
-        self,
-        api: Api,
-        clock: Clock,
-        cluster: str,
-        progress: Progress,
-        stranded: Mapping[str, tuple[str, str]] | None = None,
-        work: Callable[[Iterable[str]], Iterable[Work]] = lambda _: (),
-    ) -> None:
-        self._api, self._clock, self._cluster, self._progress = api, clock, cluster, progress
-        self._stranded = stranded or {}
-        self._work = work
+    api: Api
+    clock: Clock
+    cluster: str
+    progress: Progress
+    stranded: Mapping[str, tuple[str, str]] = field(default_factory=dict)
+    work: Callable[[Iterable[str]], Iterable[Work]] = lambda _: ()
 
     def until_ready(self, names: Collection[str], limit: float) -> dict[str, PodState]:
         """Wait until these pods are Ready, for at most `limit` seconds. Returns all pods of the cluster."""
-        wait = Wait(self._clock, limit, progress=self._progress, phase="pods")
+        wait = Wait(self.clock, limit, progress=self.progress, phase="pods")
         for _ in wait:
-            pods = read_pods(self._api, self._cluster)
+            pods = read_pods(self.api, self.cluster)
             unready = [name for name in names if name in pods and not pods[name].ready]
             if not unready:
                 break
@@ -154,12 +150,12 @@ class PodWait:
             ApplyError: ``pods-not-running``, with the reason for each pod.
         """
         ending: list[str] = []
-        wait = Wait(self._clock, limit or LIMIT, progress=self._progress, phase="pods", work=lambda: self._work(ending))
+        wait = Wait(self.clock, limit or LIMIT, progress=self.progress, phase="pods", work=lambda: self.work(ending))
         old = but or {}
         since: dict[str, float] = {}
-        refusals = _Refusals(self._api, self._clock)
+        refusals = _Refusals(self.api, self.clock)
         for _ in wait:
-            pods = read_pods(self._api, self._cluster)
+            pods = read_pods(self.api, self.cluster)
             missing = [n for n in names if not _runs(pods.get(n), old.get(n, ""))]
             waited = wait.waited
             if checked and not missing:
@@ -182,7 +178,7 @@ class PodWait:
             wait.tell(f"{first}: {reason or 'starting'} {words[:120]}".strip(), len(names) - len(missing), len(names))
             meanwhile()
             wait.pause = min(max(0.1, waited / 40), 2.0)
-        raise not_running(reasons, len(names), waited, self._api.namespace, verb)
+        raise not_running(reasons, len(names), waited, self.api.namespace, verb)
 
     def until_observed(self) -> None:
         """Wait until Kubernetes has processed the newest templates. Only then is it known which pods are outdated.
@@ -192,10 +188,10 @@ class PodWait:
         """
 
         def unprocessed() -> str:
-            sets = read_objects(self._api, "StatefulSet", self._cluster)
+            sets = read_objects(self.api, "StatefulSet", self.cluster)
             return ", ".join(found["metadata"]["name"] for found in sets if not is_observed(found))
 
-        if names := Wait(self._clock, OBSERVED_LIMIT, pause=0.1).still_missing(unprocessed):
+        if names := Wait(self.clock, OBSERVED_LIMIT, pause=0.1).still_missing(unprocessed):
             text = f"Kubernetes has not processed the changed StatefulSet {names} for {OBSERVED_LIMIT:.0f} s"
             hint = "see whether kube-controller-manager runs; then deploy again: it continues from here"
             raise ApplyError("template-not-observed", text, hint=hint)
@@ -210,10 +206,10 @@ class PodWait:
         """Why each pod does not run. Reads events only if the wait takes longer than usual."""
         found = {n: _why(pods.get(n)) for n in missing}
         waiting = (name for name, (reason, _) in found.items() if reason == "FailedScheduling")
-        found |= {name: self._stranded[name] for name in waiting if name in self._stranded}
+        found |= {name: self.stranded[name] for name in waiting if name in self.stranded}
         if waited < GRACE / 2 or all(reason in HOPELESS for reason, _ in found.values()):
             return found
-        said = last_warnings(self._api.objects("Event"))
+        said = last_warnings(self.api.objects("Event"))
         for name, (reason, _) in found.items():
             if reason in ("", "FailedScheduling"):
                 claims = (f"data-{name}",) if reason else ()
@@ -231,8 +227,8 @@ class PodWait:
 
         Returns a message for each pod of an old template. Why that pod failed no longer matters.
         """
-        revisions = read_revisions(self._api, self._cluster)
-        claims = read_objects(self._api, "PersistentVolumeClaim", self._cluster)
+        revisions = read_revisions(self.api, self.cluster)
+        claims = read_objects(self.api, "PersistentVolumeClaim", self.cluster)
         bound = {claim["metadata"]["name"] for claim in claims if claim["spec"].get("volumeName")}
         homeless = [name for name in names if f"data-{name}" not in bound]
         said = {}
@@ -246,7 +242,7 @@ class PodWait:
             if old:
                 said[pod.name] = ("", f"is replaced as soon as {others[0]} has a volume" if others else "is replaced")
             if not others or not pod.node:
-                self._api.delete("Pod", pod.name, pod.uid)
+                self.api.delete("Pod", pod.name, pod.uid)
         return said
 
 

@@ -6,10 +6,8 @@ and Helm and Argo CD leave it alone. It outlasts lost volume claims. The dot kee
 
 from __future__ import annotations
 
-import json
-
 from shardwright.errors import PlanError
-from shardwright.platforms.kubernetes.control.client.api import Api, Object, Status
+from shardwright.platforms.kubernetes.control.client.api import Api, Object
 from shardwright.platforms.kubernetes.control.records.reconciler_status import create
 from shardwright.platforms.kubernetes.ownership import labels_of
 
@@ -52,10 +50,7 @@ def write_key_record(api: Api, cluster: str, text: str) -> None:
     if not _is_ours(found, cluster):
         message = f"ConfigMap {name} exists already, and somebody else created it"
         raise PlanError("object-of-another", message, hint="give that ConfigMap another name")
-    try:
-        api.send("PATCH", api.path("ConfigMap", name), json.dumps({"data": data}), kind="merge-patch+json")
-    except Status as refusal:
-        raise api.error(refusal) from None
+    api.patch("ConfigMap", name, {"data": data})
 
 
 def _is_ours(found: Object, cluster: str) -> bool:

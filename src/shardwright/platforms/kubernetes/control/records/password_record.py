@@ -16,9 +16,9 @@ from shardwright.adapters import run_metadata
 from shardwright.errors import PlanError
 from shardwright.model.frozen import frozen
 from shardwright.model.secret import Secret
-from shardwright.platforms.kubernetes.control.client.api import Api, Status, if_allowed
+from shardwright.platforms.kubernetes.control.client.api import Api, if_allowed
 from shardwright.platforms.kubernetes.control.records.reconciler_status import create
-from shardwright.platforms.kubernetes.control.records.secrets import secret_fields
+from shardwright.platforms.kubernetes.control.records.secrets import deployed_users
 from shardwright.platforms.kubernetes.ownership import MARK, labels_of
 from shardwright.platforms.kubernetes.password_history import OldPassword, PasswordHistory, rotating
 from shardwright.spec.model import ClusterSpec
@@ -56,11 +56,6 @@ def with_rotations(api: Api, spec: ClusterSpec) -> ClusterSpec:
     return replace(spec, security=rotating(spec.security, record.histories, deployed_users(api, spec.name), cutoff))
 
 
-def deployed_users(api: Api, cluster: str) -> str:
-    """The lines with users and passwords that a server reads at its start; empty before the first deploy."""
-    return secret_fields(api, cluster).get("server.conf", b"").decode("utf-8", "replace")
-
-
 def read_password_record(api: Api, cluster: str) -> PasswordRecord | None:
     """Read the record; None if the cluster has none.
 
@@ -92,11 +87,8 @@ def write_password_record(api: Api, cluster: str, record: PasswordRecord) -> Non
     name, data = record_name(cluster), {_FIELD: b64encode(text.encode()).decode()}
     if api.get("Secret", name) is None:
         create(api, "Secret", {"metadata": {"name": name, "labels": {MARK: cluster}}, "data": data})
-        return
-    try:
-        api.send("PATCH", api.path("Secret", name), json.dumps({"data": data}), kind="merge-patch+json")
-    except Status as refusal:
-        raise api.error(refusal) from None
+    else:
+        api.patch("Secret", name, {"data": data})
 
 
 def _history(fields: Mapping[str, Any]) -> PasswordHistory:

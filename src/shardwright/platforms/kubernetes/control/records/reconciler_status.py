@@ -128,11 +128,7 @@ def write_status(api: Api, cluster: str, fields: Mapping[str, str]) -> None:
         ShardwrightError: the API server rejects the request.
     """
     labels = {_PHASE: fields["phase"]} if "phase" in fields else {}
-    body = json.dumps({"metadata": {"labels": labels}, "data": shown_values(fields)})
-    try:
-        api.send("PATCH", api.path("ConfigMap", status_name(cluster)), body, kind="merge-patch+json")
-    except Status as refusal:
-        raise api.error(refusal) from None
+    api.patch("ConfigMap", status_name(cluster), {"metadata": {"labels": labels}, "data": shown_values(fields)})
 
 
 def write_event(api: Api, status: ReconcilerStatus, reason: str, message: str, *, warning: bool) -> None:

@@ -1,4 +1,4 @@
-"""Reads Secrets that users have made: passwords and certificates."""
+"""Reads the passwords and certificates in Secrets."""
 
 from __future__ import annotations
 
@@ -26,3 +26,8 @@ def read_secret(kubernetes: KubernetesSpec, name: str, clock: Clock) -> dict[str
     """Like `secret_fields`, with a connection of its own."""
     with closing(Api(partial(login, kubernetes.kubeconfig, kubernetes.context), kubernetes.namespace, clock)) as api:
         return secret_fields(api, name)
+
+
+def deployed_users(api: Api, cluster: str) -> str:
+    """The lines with users and passwords that a server reads at its start; empty before the first deploy."""
+    return secret_fields(api, cluster).get("server.conf", b"").decode("utf-8", "replace")

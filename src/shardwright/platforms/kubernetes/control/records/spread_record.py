@@ -10,7 +10,7 @@ from collections.abc import Collection, Mapping
 
 from shardwright.platforms.kubernetes.control.client.api import Api
 from shardwright.platforms.kubernetes.control.records.key_record import read_record_object, record_name
-from shardwright.platforms.kubernetes.pod_names import declared_seats
+from shardwright.platforms.kubernetes.pod_names import declared_names, declared_seats
 from shardwright.platforms.kubernetes.pods import PodState
 from shardwright.spec.model import ClusterSpec
 
@@ -19,7 +19,7 @@ SPREAD = "shardwright/pods-per-node"
 
 def pods_per_node(spec: ClusterSpec, pods: Mapping[str, PodState]) -> Counter[str]:
     """How many of the pods that `cluster.yml` declares are on each node."""
-    names = {seat.name for seat in declared_seats(spec)}
+    names = {*declared_names(spec)}
     return Counter(pod.node for pod in pods.values() if pod.name in names and pod.node)
 
 

@@ -20,12 +20,12 @@ from shardwright.platforms.kubernetes.control.storage.disk_pods import end_disk_
 from shardwright.platforms.kubernetes.control.storage.eviction_note import drop_eviction_notes
 from shardwright.platforms.kubernetes.control.storage.volumes import label_unused, mark_claims, read_claims
 from shardwright.platforms.kubernetes.image_change import unknown_settings
-from shardwright.platforms.kubernetes.manifests import pods_of, server_files
+from shardwright.platforms.kubernetes.manifests import server_files
 from shardwright.platforms.kubernetes.object_changes import ObjectChange
 from shardwright.platforms.kubernetes.pending_files import PendingFiles
 from shardwright.platforms.kubernetes.plan import Rollout
 from shardwright.platforms.kubernetes.pod_memory import resized_pods
-from shardwright.platforms.kubernetes.pod_names import declared_names, pod_names
+from shardwright.platforms.kubernetes.pod_names import declared_names, pod_names, pods_of
 from shardwright.platforms.kubernetes.volumes import with_volume_consent
 from shardwright.waiting import Wait
 

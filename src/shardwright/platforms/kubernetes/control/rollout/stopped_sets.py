@@ -6,14 +6,13 @@ never changes, so the pods come back as they were.
 
 from __future__ import annotations
 
-import json
 from collections.abc import Collection, Iterable, Mapping
 from typing import Any
 
 from shardwright.errors import PlanError
 from shardwright.model.frozen import frozen
 from shardwright.model.option_words import ENVIRONMENT
-from shardwright.platforms.kubernetes.control.client.api import Api, Object, Status
+from shardwright.platforms.kubernetes.control.client.api import Api, Object
 from shardwright.platforms.kubernetes.control.own_objects import read_objects
 
 STOPPED, PRIMARY = "shardwright/stopped", "shardwright/primary"
@@ -89,11 +88,7 @@ def release(api: Api, name: str) -> None:
 
 
 def _patch(api: Api, name: str, fields: Object) -> None:
-    query = {"fieldManager": _MANAGER, "fieldValidation": "Strict"}
-    try:
-        api.send("PATCH", api.path("StatefulSet", name), json.dumps(fields), query=query, kind="merge-patch+json")
-    except Status as refusal:
-        raise api.error(refusal) from None
+    api.patch("StatefulSet", name, fields, fieldManager=_MANAGER, fieldValidation="Strict")
 
 
 def _set_state(found: Object) -> SetState:

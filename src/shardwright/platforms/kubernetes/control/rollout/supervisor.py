@@ -7,6 +7,7 @@ the budget, each waits until the one before is Ready, and none begins during a d
 from __future__ import annotations
 
 from collections.abc import Callable, Collection, Mapping
+from dataclasses import dataclass, field
 
 from shardwright.errors import ShardwrightError
 from shardwright.model.process import SERVER, seat_name
@@ -16,12 +17,11 @@ from shardwright.model.takeover import OldFiles
 from shardwright.model.wording import listed
 from shardwright.platforms.kubernetes.coming_restarts import OLD_TEMPLATE, restart_reason
 from shardwright.platforms.kubernetes.control.client.api import Api
-from shardwright.platforms.kubernetes.control.own_objects import read_objects
 from shardwright.platforms.kubernetes.control.pods.look_pods import Places
 from shardwright.platforms.kubernetes.control.pods.watch_pods import PodWait, read_pods, read_revisions
-from shardwright.platforms.kubernetes.manifests import pods_of
+from shardwright.platforms.kubernetes.control.storage.volumes import read_claims
 from shardwright.platforms.kubernetes.memory_change import lower_limit, oversized_settings
-from shardwright.platforms.kubernetes.pod_names import declared_seats
+from shardwright.platforms.kubernetes.pod_names import declared_seats, pods_of
 from shardwright.platforms.kubernetes.pods import PodState
 from shardwright.platforms.kubernetes.terminating_claims import claim_losses
 from shardwright.server.start_lines import start_lines
@@ -32,10 +32,11 @@ READY_LIMIT = 30.0
 """Seconds for the pods of a wave to become Ready once their servers are in sync. The probe runs every 5 s."""
 
 
+@dataclass
 class PodSupervisor:
     """The `ports.Supervisor` for the pods of one cluster.
 
-    Args:
+    Attributes:
         api: the API, with the namespace of the cluster.
         wait: waits for pods.
         spec: the `cluster.yml`.
@@ -43,32 +44,24 @@ class PodSupervisor:
         named: gives the settings in the previous configuration. Those that were removed return to their defaults.
         places: the addresses that the servers announce. A server only gets a new address when it starts.
         stale: tells which of these pods must restart for a container other than the server, and why.
-        withdraw: takes pods out of the Service for clients.
+        leave_service: takes pods out of the Service for clients.
         coming: in a preview, the result of `coming_restarts`.
         before_restart: is called with the pods that are about to be deleted.
         end_surplus: ends surplus pods that are empty.
     """
 
-    def __init__(
-        self,
-        api: Api,
-        wait: PodWait,
-        spec: ClusterSpec,
-        configuration: str,
-        named: Callable[[], Collection[str]],
-        places: Places,
-        stale: Callable[[Collection[PodState]], Mapping[str, str]] = lambda _: {},
-        withdraw: Callable[[Collection[str]], object] = id,
-        coming: Mapping[str, str] | None = None,
-        before_restart: Callable[[Collection[str]], object] = id,
-        end_surplus: Callable[[Collection[str]], object] = id,
-    ) -> None:
-        self._before_restart, self._end_surplus = before_restart, end_surplus
-        self._stale, self._withdraw, self._coming = stale, withdraw, coming or {}
-        self._api, self._wait, self._spec = api, wait, spec
-        self._cluster, self._image = spec.name, pods_of(spec).image
-        self._lines, self._named, self._places = start_lines(configuration), named, places
-        self._last_wave: Collection[str] = ()
+    api: Api
+    wait: PodWait
+    spec: ClusterSpec
+    configuration: str
+    named: Callable[[], Collection[str]]
+    places: Places
+    stale: Callable[[Collection[PodState]], Mapping[str, str]] = lambda _: {}
+    leave_service: Callable[[Collection[str]], object] = id
+    coming: Mapping[str, str] = field(default_factory=dict)
+    before_restart: Callable[[Collection[str]], object] = id
+    end_surplus: Callable[[Collection[str]], object] = id
+    _last_wave: Collection[str] = ()
 
     def started(self) -> Mapping[Seat, StartState]:
         """See `ports.Supervisor.started`.
@@ -77,36 +70,36 @@ class PodSupervisor:
 
         Leaves out pods without an address: they need a Service first.
         """
-        revisions = read_revisions(self._api, self._cluster)
+        revisions = read_revisions(self.api, self.spec.name)
         found = {}
-        pods = read_pods(self._api, self._cluster).values()
-        stale = self._stale(pods)
-        claims = read_objects(self._api, "PersistentVolumeClaim", self._cluster)
-        losses = claim_losses({claim["metadata"]["name"]: claim for claim in claims})
+        pods = read_pods(self.api, self.spec.name).values()
+        stale = self.stale(pods)
+        losses = claim_losses(read_claims(self.api, self.spec))
+        image, shared_lines = pods_of(self.spec).image, start_lines(self.configuration)
         # Pods of one image name can differ only because its tag has moved. A pull then brings the newer version.
-        is_pulled = pods_of(self._spec).pull_policy == "Always" and "@" not in self._image
-        pulls = is_pulled and all(pod.has_image(self._image) for pod in pods)
+        is_pulled = pods_of(self.spec).pull_policy == "Always" and "@" not in image
+        pulls = is_pulled and all(pod.has_image(image) for pod in pods)
         for pod in pods:
-            if pod.name not in self._places.endpoints:
+            if pod.name not in self.places.endpoints:
                 continue
-            reason = restart_reason(pod, revisions, self._coming)
+            reason = restart_reason(pod, revisions, self.coming)
             is_old = reason == OLD_TEMPLATE
-            if is_old and not pod.has_image(self._image):  # `replaced` says more
+            if is_old and not pod.has_image(image):  # `replaced` says more
                 reason = ""
-            lines = {**self._lines, "cluster-announce-ip": self._places.endpoints[pod.name].host}
-            outer = self._places.announcements.get(pod.name, {})
+            lines = {**shared_lines, "cluster-announce-ip": self.places.endpoints[pod.name].host}
+            outer = self.places.announcements.get(pod.name, {})
             found[Seat(pod.name, pod.node)] = StartState(
                 pid=0,
-                replaced=not pod.has_image(self._image),
+                replaced=not pod.has_image(image),
                 rewritten=True,
                 lines=lines | outer,
-                named=frozenset((*lines, *self._named(), *([ENDPOINT_TYPE] if outer else []))),
+                named=frozenset((*lines, *self.named(), *([ENDPOINT_TYPE] if outer else []))),
                 reason=reason or stale.get(pod.name, ""),
                 storage_loss="its pod has no volume claim" if pod.empty_dir else losses.get(pod.name, ""),
-                oversized=oversized_settings(self._spec, pod) if is_old else frozenset(),
-                lower_limit=lower_limit(self._spec, pod) if is_old else 0,
+                oversized=oversized_settings(self.spec, pod) if is_old else frozenset(),
+                lower_limit=lower_limit(self.spec, pod) if is_old else 0,
                 pulls=pulls,
-                pod_memory=(pod.memory, pods_of(self._spec).memory_request),
+                pod_memory=(pod.memory, pods_of(self.spec).memory_request),
             )
         return found
 
@@ -114,22 +107,22 @@ class PodSupervisor:
         """See `ports.Supervisor.restart`."""
         names = [seat.name for seat in nodes]
         try:
-            pods = self._wait.until_ready(self._last_wave, READY_LIMIT)
+            pods = self.wait.until_ready(self._last_wave, READY_LIMIT)
             if drained := self._drained(pods):
                 return dict.fromkeys(nodes, f"something else is deleting {listed(drained)}: wait until that has ended")
             self._last_wave = names
-            self._before_restart(names)
-            old = {pod.name: pod.uid for pod in read_pods(self._api, self._cluster).values()}
+            self.before_restart(names)
+            old = {pod.name: pod.uid for pod in read_pods(self.api, self.spec.name).values()}
             for seat in nodes:
-                self._api.delete("Pod", seat.name, old.get(seat.name, ""))
-            self._wait.until_running(names, but=old)
+                self.api.delete("Pod", seat.name, old.get(seat.name, ""))
+            self.wait.until_running(names, but=old)
         except ShardwrightError as error:
             return dict.fromkeys(nodes, error.message)
         return {}
 
     def _drained(self, pods: Mapping[str, PodState]) -> list[str]:
         """The members that are being deleted, but still serve. The plan has counted on them."""
-        members = [pods[seat.name] for seat in declared_seats(self._spec) if seat.name in pods]
+        members = [pods[seat.name] for seat in declared_seats(self.spec) if seat.name in pods]
         return [pod.name for pod in members if pod.leaving and pod.ready]
 
     def take_over(self, node: Seat, files: OldFiles) -> str:  # noqa: ARG002
@@ -138,17 +131,17 @@ class PodSupervisor:
 
     def withdraw(self, nodes: Collection[Seat]) -> None:
         """See `ports.Supervisor.withdraw`."""
-        self._withdraw({seat_name(seat) for seat in nodes})
+        self.leave_service({seat_name(seat) for seat in nodes})
 
     def stop(self, nodes: Collection[Seat]) -> Mapping[Seat, str]:
         """See `ports.Supervisor.stop`."""
-        self._end_surplus({seat.name for seat in nodes})
+        self.end_surplus({seat.name for seat in nodes})
         return {}
 
     def last_words(self, node: Seat) -> str:
         """See `ports.Supervisor.last_words`. Gives the last lines of the log."""
         try:
-            return self._api.text(self._api.path("Pod", node.name, "log"), container=SERVER, tailLines="5")
+            return self.api.text(self.api.path("Pod", node.name, "log"), container=SERVER, tailLines="5")
         except ShardwrightError:  # there is no log yet, or we lack the right to read it
             return ""
 

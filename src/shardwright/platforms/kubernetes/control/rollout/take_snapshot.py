@@ -24,9 +24,8 @@ from shardwright.platforms.kubernetes.control.storage.restores import is_closed
 from shardwright.platforms.kubernetes.control.storage.volumes import read_claims
 from shardwright.platforms.kubernetes.image_change import version_of_image
 from shardwright.platforms.kubernetes.image_settings import depends_on_version, with_new_settings
-from shardwright.platforms.kubernetes.manifests import pods_of
 from shardwright.platforms.kubernetes.ownership import MARK, labels_of
-from shardwright.platforms.kubernetes.pod_names import declared_names
+from shardwright.platforms.kubernetes.pod_names import declared_names, pods_of
 from shardwright.platforms.kubernetes.snapshot import Snapshot
 from shardwright.platforms.kubernetes.volumes import needs_class, unseen_claims
 from shardwright.spec.model import ClusterSpec

@@ -20,8 +20,8 @@ from shardwright.platforms.kubernetes.control.client.port_forward import PodStre
 from shardwright.platforms.kubernetes.control.pods.trial_sets import START_LIMIT, end_trials, running_trial, watch_trial
 from shardwright.platforms.kubernetes.control.rollout.outdated_pods import read_templates
 from shardwright.platforms.kubernetes.image_settings import rejected_by_version
-from shardwright.platforms.kubernetes.manifests import Manifest, pods_of
-from shardwright.platforms.kubernetes.pod_names import set_name
+from shardwright.platforms.kubernetes.manifests import Manifest
+from shardwright.platforms.kubernetes.pod_names import pods_of, set_name
 from shardwright.platforms.kubernetes.pods import HOPELESS, PodState, last_warnings, pod_state, remedy, server_container
 from shardwright.platforms.kubernetes.template_changes import new_images
 from shardwright.platforms.kubernetes.trial_pod import STARTED, image_set, trial_result

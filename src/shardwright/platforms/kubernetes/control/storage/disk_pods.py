@@ -12,7 +12,7 @@ from shardwright.model.progress import Progress, no_progress
 from shardwright.platforms.kubernetes.control.client.api import Api, Object, Status, if_allowed
 from shardwright.platforms.kubernetes.control.pods import watch_pods
 from shardwright.platforms.kubernetes.disk_pod import DISK, disk_set
-from shardwright.platforms.kubernetes.manifests import pods_of
+from shardwright.platforms.kubernetes.pod_names import pods_of
 from shardwright.platforms.kubernetes.pods import HOPELESS, last_warnings, pod_state
 from shardwright.ports import Clock
 from shardwright.spec.model import ClusterSpec

@@ -9,7 +9,7 @@ from __future__ import annotations
 from shardwright.errors import ApplyError
 from shardwright.platforms.kubernetes.control.client.api import Api
 from shardwright.platforms.kubernetes.control.pods.watch_pods import read_pods
-from shardwright.platforms.kubernetes.manifests import pods_of
+from shardwright.platforms.kubernetes.pod_names import pods_of
 from shardwright.platforms.kubernetes.pods import Object
 from shardwright.ports import Clock
 from shardwright.spec.model import ClusterSpec

@@ -6,11 +6,11 @@ One that has ended leaves a record on the volume claims, because these last as l
 from __future__ import annotations
 
 import re
-from base64 import b64decode
 
 from shardwright.platforms.kubernetes.control.client.api import Api, Object
+from shardwright.platforms.kubernetes.control.records.secrets import deployed_users
 from shardwright.platforms.kubernetes.control.storage.volumes import read_claims
-from shardwright.platforms.kubernetes.pod_names import declared_seats
+from shardwright.platforms.kubernetes.pod_names import declared_names
 from shardwright.server.restore_access import PREFIX
 from shardwright.spec.model import ClusterSpec
 
@@ -20,7 +20,7 @@ RESTORED = "shardwright/restored"
 
 def claims_of_pods(api: Api, spec: ClusterSpec) -> dict[str, Object]:
     """Return the claims that may have data, by name. One that somebody has made for an old volume lacks our labels."""
-    names = {f"data-{seat.name}" for seat in declared_seats(spec)}
+    names = {f"data-{pod}" for pod in declared_names(spec)}
     claims = {claim["metadata"]["name"]: claim for claim in api.objects("PersistentVolumeClaim")}
     return {name: claim for name, claim in claims.items() if name in names} | read_claims(api, spec)
 
@@ -41,6 +41,4 @@ def write_record(api: Api, spec: ClusterSpec, record: str | None) -> None:
 
 def is_closed(api: Api, cluster: str) -> bool:
     """Whether the pods start with a password that no client has."""
-    fields = (api.get("Secret", cluster) or {}).get("data") or {}
-    text = b64decode(fields.get("server.conf", "")).decode("utf-8", "replace")
-    return bool(re.search(rf"^requirepass {PREFIX}[0-9a-f]{{64}}$", text, re.MULTILINE))
+    return bool(re.search(rf"^requirepass {PREFIX}[0-9a-f]{{64}}$", deployed_users(api, cluster), re.MULTILINE))
