@@ -10,7 +10,7 @@ from shardwright.app.health.silence_causes import add_silence_causes
 from shardwright.errors import PlanError, ServersSilent
 from shardwright.model.report import Finding, Severity
 from shardwright.platforms.kubernetes.control.pods.pod_ends import PodEnds
-from shardwright.platforms.kubernetes.pod_requests import request_findings
+from shardwright.platforms.kubernetes.pod_resources import request_findings
 from shardwright.platforms.kubernetes.pods import last_warnings, pod_state
 from shardwright.spec.load import loads
 

@@ -7,7 +7,7 @@ from tests.kit.fake_cluster.clock import VirtualClock
 
 from shardwright.model.progress import no_progress
 from shardwright.platforms.kubernetes.control.client.api import Status
-from shardwright.platforms.kubernetes.control.rollout import try_modules as trial
+from shardwright.platforms.kubernetes.control.rollout import trials
 
 SPEC = SimpleNamespace(name="cache", modules=["json.so"])
 NEW_SET = SimpleNamespace(fields=(), manifest=SimpleNamespace(kind="StatefulSet", text=""))
@@ -37,15 +37,15 @@ class RejectingApi:
 
 @pytest.fixture(autouse=True)
 def plain_manifest(monkeypatch):
-    monkeypatch.setattr(trial, "trial_set", lambda *_: {"metadata": {"name": "trial"}})
+    monkeypatch.setattr(trials, "trial_set", lambda *_: {"metadata": {"name": "trial"}})
 
 
 def test_a_rejected_stateful_set_is_a_warning():
-    (warning,) = trial.try_modules(RejectingApi("create"), VirtualClock(), SPEC, [NEW_SET], no_progress)
+    (warning,) = trials.try_modules(RejectingApi("create"), VirtualClock(), SPEC, [NEW_SET], no_progress)
     assert warning.code == "modules-untried"
 
 
 @pytest.mark.parametrize("rejected", ["list Pod", "delete"])
 def test_a_later_error_stops_the_deploy(rejected):
     with pytest.raises(Status, match=f"no {rejected}"):
-        trial.try_modules(RejectingApi(rejected), VirtualClock(), SPEC, [NEW_SET], no_progress)
+        trials.try_modules(RejectingApi(rejected), VirtualClock(), SPEC, [NEW_SET], no_progress)

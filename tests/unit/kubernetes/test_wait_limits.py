@@ -19,7 +19,7 @@ from shardwright.model.seat import Seat
 from shardwright.model.wire import Silence
 from shardwright.platforms.kubernetes.control.pods.readiness import Readiness
 from shardwright.platforms.kubernetes.control.pods.watch_pods import FirstStarts, PodWait, read_pods
-from shardwright.platforms.kubernetes.control.rollout.try_modules import _await_result
+from shardwright.platforms.kubernetes.control.rollout.trials import _await_modules
 from shardwright.platforms.kubernetes.control.storage.disk_pods import DiskPods, end_disk_pods
 from shardwright.platforms.kubernetes.control.storage.volumes import GONE_LIMIT, release_set
 from shardwright.platforms.kubernetes.manifests import Manifest
@@ -118,7 +118,7 @@ def test_a_pod_that_is_never_ready_is_annotated_ever_more_rarely():
 @pytest.mark.parametrize(("node", "limit"), [("", 30), ("n1", 300)])
 def test_a_trial_pod_gets_more_time_once_it_has_a_node(node, limit):
     api = FrozenApi("Pod", Pod=[pending("trial-0", node)])
-    assert _await_result(api, api.clock, SPEC, "owner") == ""
+    assert _await_modules(api, api.clock, SPEC, "owner") == ""
     api.assert_looked(until=limit, first_pause=0.5, longest_pause=0.5)
 
 

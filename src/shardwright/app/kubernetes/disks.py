@@ -25,11 +25,11 @@ from shardwright.platforms.kubernetes.control.client.api import Object, if_allow
 from shardwright.platforms.kubernetes.control.client.port_forward import PodStreams
 from shardwright.platforms.kubernetes.control.client.rights import may_exec
 from shardwright.platforms.kubernetes.control.failures.lost_nodes import lost_members
+from shardwright.platforms.kubernetes.control.failures.pod_problems import silent_pods
 from shardwright.platforms.kubernetes.control.nodes.label_nodes import node_labels
 from shardwright.platforms.kubernetes.control.platform import KubernetesPlatform
 from shardwright.platforms.kubernetes.control.pods.watch_pods import read_pods
 from shardwright.platforms.kubernetes.control.storage.disk_pods import DiskPods, end_disk_pods
-from shardwright.platforms.kubernetes.control.storage.unreached_data import silent_pods
 from shardwright.platforms.kubernetes.control.storage.volumes import read_claims
 from shardwright.platforms.kubernetes.disk_pod import MarkVerb, data_directory, volume_script
 from shardwright.platforms.kubernetes.pod_names import pods_of, set_of

@@ -1,4 +1,4 @@
-"""`PodHealing`: makes the members of lost and drained nodes again on other nodes.
+"""`PodHealing`: makes the members of lost and drained nodes again on other nodes, and the objects that were deleted.
 
 On a fenced node, a member keeps its volume if another node can mount it. A node that is only overdue may still write to
 its volumes, so its members always get new ones, and only if the servers have replaced its primaries by a vote. A drained
@@ -7,41 +7,49 @@ node can still give its data back, so no consent overrides a doubt about that.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Collection, Sequence
+from contextlib import closing
 from dataclasses import dataclass, field, replace
 from functools import cached_property, partial
 
 from shardwright.app.data_safety.recovery import survey
 from shardwright.app.executor import execute
 from shardwright.app.job import Job, PlatformStep
-from shardwright.app.kubernetes.deleted_objects import DeletedObjects
 from shardwright.app.kubernetes.respread import Respread
+from shardwright.app.kubernetes.skipped_pods import TIMEOUT
 from shardwright.app.kubernetes.stuck_pods import StuckPods
 from shardwright.app.session import Session
 from shardwright.errors import PlanError
 from shardwright.members.replication.lost_copies import Verdict, judge_loss, judge_retirement
 from shardwright.members.replication.recovery import Recovery
+from shardwright.members.replication.silence_remedies import unreached
 from shardwright.model.consent import missing_consent
 from shardwright.model.frozen import frozen
 from shardwright.model.hazard_kind import HazardKind
 from shardwright.model.placement import PlaceForecast
 from shardwright.model.plan import Hazard, Phase, Plan
 from shardwright.model.progress import PhaseProgress
+from shardwright.model.seat import Seat
+from shardwright.model.wire import Silence
 from shardwright.platforms.kubernetes.control.failures.displaced import mark_displaced
 from shardwright.platforms.kubernetes.control.failures.lost_nodes import fence
 from shardwright.platforms.kubernetes.control.platform import KubernetesPlatform
-from shardwright.platforms.kubernetes.control.pods.link_note import link_age
+from shardwright.platforms.kubernetes.control.pods.pod_queries import link_age, mounted_files
 from shardwright.platforms.kubernetes.control.pods.watch_pods import read_pods
 from shardwright.platforms.kubernetes.control.storage.give_up_volume import gets_new_volume, give_up_volume
 from shardwright.platforms.kubernetes.lost_members import LostMember, missing_fence, release_text
 from shardwright.platforms.kubernetes.node_fit import free_nodes
+from shardwright.platforms.kubernetes.object_changes import ObjectChange
 from shardwright.platforms.kubernetes.plan import Rollout
 from shardwright.platforms.kubernetes.pod_names import pods_of
 from shardwright.platforms.kubernetes.pods import Object
+from shardwright.platforms.kubernetes.repairs import missing_objects, with_files
 from shardwright.waiting import Wait
 
 NOTICE_LIMIT = 40.0
 """Seconds for the servers to mark a lost member as failed. After a failover, Sentinels start counting again."""
+ROUTE_LIMIT = 60.0
+"""Seconds for a new Service to lead to its pod."""
 
 
 @frozen
@@ -105,14 +113,56 @@ class PodHealing:
             recoveries = survey(self.session)
         execute(self.session, Replacement(self.platform, self.rollout, recoveries, promote))
 
-    @property
-    def deleted_objects(self) -> DeletedObjects:
-        """The objects that somebody has deleted."""
-        return DeletedObjects(self.session, self.platform, self.rollout)
-
     def restore_addresses(self) -> bool:
         """See `Healing.restore_addresses`."""
-        return self.deleted_objects.restore_addresses()
+        platform, changes = self.platform, self.rollout.changes
+        running = {name for name, pod in self.rollout.snapshot.pods.items() if pod.answers} - {*platform.skips.names()}
+        services = {
+            one.manifest.name: one
+            for one in changes
+            if not one.fields and one.manifest.kind == "Service" and one.manifest.name in running
+        }
+        changes_servers = self.rollout.rewrites_servers or any(one.manifest.kind == "StatefulSet" for one in changes)
+        if not services or not changes_servers:
+            return False
+        platform.writer.apply([*services.values()])
+        self.session.find_servers()
+        seats = [seat for seat in platform.running() if seat.name in services]
+        for _ in Wait(platform.clock, ROUTE_LIMIT, pause=0.5):
+            if self._are_reached(seats):
+                break
+        return True
+
+    def _are_reached(self, seats: Collection[Seat]) -> bool:
+        with closing(self.session.transport()) as transport:
+            answers = transport.ask(dict.fromkeys(seats, (("PING",),)), timeout=TIMEOUT)
+        return not unreached([answer for answer in answers.values() if isinstance(answer, Silence)])
+
+    def restore_objects(self, *, with_sets: bool, before_new_secret: Callable[[], object] | None) -> None:
+        """Create the objects of the rollout's repairs that are still missing. The others stay as they are.
+
+        Args:
+            with_sets: whether servers may start.
+            before_new_secret: makes the servers accept the passwords of `cluster.yml`. None if the files of
+                `cluster.yml` must not be written, even if no pod can tell the old ones.
+        """
+        api, snapshot, repairs = self.platform.api, self.rollout.snapshot, self.rollout.repairs
+        # The ConfigMap and the certificate need the outer addresses, which the next deploy finds.
+        lacks_addresses = any(one.exposes for one in missing_objects(self.rollout.blueprint, snapshot))
+        manifests = []
+        for manifest in repairs.objects:
+            if (manifest.kind == "StatefulSet" and not with_sets) or api.get(manifest.kind, manifest.name) is not None:
+                continue
+            directory = repairs.directories.get(str(manifest))
+            if directory and (files := mounted_files(api, snapshot.pods.values(), directory)):
+                manifests.append(with_files(manifest, files))
+            elif not manifest.configures_servers:
+                manifests.append(manifest)
+            elif before_new_secret is not None and not lacks_addresses:
+                if str(manifest) == f"Secret {manifest.cluster}":  # a pod that restarts will have only the new password
+                    before_new_secret()
+                manifests.append(manifest)
+        self.platform.writer.apply([ObjectChange(manifest) for manifest in manifests])
 
     def await_unrepaired(self) -> bool:
         """See `Healing.await_unrepaired`."""

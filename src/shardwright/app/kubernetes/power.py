@@ -14,8 +14,8 @@ from shardwright.model.progress import PhaseProgress
 from shardwright.model.seat import Seat
 from shardwright.model.wording import count, listed
 from shardwright.platforms.kubernetes.control.platform import KubernetesPlatform
-from shardwright.platforms.kubernetes.control.pods.last_saves import last_saves
 from shardwright.platforms.kubernetes.control.pods.pod_ends import PodEnds
+from shardwright.platforms.kubernetes.control.pods.pod_queries import last_saves
 from shardwright.platforms.kubernetes.control.pods.watch_pods import read_pods
 from shardwright.platforms.kubernetes.control.rollout.reserved_nodes import NodeReservations
 from shardwright.platforms.kubernetes.control.rollout.stopped_sets import SetState, read_sets, release, scale

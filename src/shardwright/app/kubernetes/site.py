@@ -40,6 +40,7 @@ from shardwright.platforms.kubernetes.control.client.api import Api
 from shardwright.platforms.kubernetes.control.client.kubeconfig import login
 from shardwright.platforms.kubernetes.control.failures.down_pods import Skips
 from shardwright.platforms.kubernetes.control.failures.lost_nodes import lost_nodes
+from shardwright.platforms.kubernetes.control.failures.pod_problems import silent_pods
 from shardwright.platforms.kubernetes.control.platform import KubernetesPlatform
 from shardwright.platforms.kubernetes.control.pods.watch_pods import read_pods
 from shardwright.platforms.kubernetes.control.records.password_record import with_rotations
@@ -53,13 +54,12 @@ from shardwright.platforms.kubernetes.control.storage.restores import (
     read_records,
     write_record,
 )
-from shardwright.platforms.kubernetes.control.storage.unreached_data import silent_pods
 from shardwright.platforms.kubernetes.control.storage.volumes import read_claims
 from shardwright.platforms.kubernetes.memory_change import lower_limit, refuse_outgrown
 from shardwright.platforms.kubernetes.nodes import NodeImage
 from shardwright.platforms.kubernetes.plan import Rollout
-from shardwright.platforms.kubernetes.pod_memory import require_room
 from shardwright.platforms.kubernetes.pod_names import declared_names, pods_of
+from shardwright.platforms.kubernetes.pod_resources import require_room
 from shardwright.platforms.kubernetes.pods import PodState
 from shardwright.platforms.kubernetes.volumes import has_new_volume, pods_with_data
 from shardwright.ports import Supervisor

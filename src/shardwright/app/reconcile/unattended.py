@@ -27,10 +27,10 @@ from shardwright.model.refusals import leave_servers_in_reach
 from shardwright.model.report import Finding, Report
 from shardwright.model.run import Command
 from shardwright.platforms.kubernetes.control.client.api import Api
+from shardwright.platforms.kubernetes.control.failures.pod_problems import silent_pods
 from shardwright.platforms.kubernetes.control.platform import KubernetesPlatform
 from shardwright.platforms.kubernetes.control.pods.watch_pods import read_pods
 from shardwright.platforms.kubernetes.control.records.secrets import deployed_users
-from shardwright.platforms.kubernetes.control.storage.unreached_data import silent_pods
 from shardwright.platforms.kubernetes.control.storage.volumes import read_claims
 from shardwright.platforms.kubernetes.pod_names import declared_seats
 from shardwright.server.config_lines import values_of
@@ -142,7 +142,7 @@ class _UnattendedDeploy(Deploy):
         may_start = is_decided and not any(one.aside or one.is_pending for one in self.recoveries)
         with self._warning_of("a deleted object was not created again", but=error):
             self.session.require_lock()
-            healing.deleted_objects.restore(
+            healing.restore_objects(
                 with_sets=may_start,
                 before_new_secret=self.prepare_running_servers if takes_new_files else None,
             )

@@ -8,12 +8,12 @@ from __future__ import annotations
 
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import replace
+from textwrap import dedent, indent
 
 from shardwright.model.certificates import Certificates
 from shardwright.model.frozen import frozen
 from shardwright.model.process import Process
-from shardwright.platforms.guard_header import NewerGuard
-from shardwright.platforms.kubernetes.deployed_guard import GUARD, with_newer_guard
+from shardwright.platforms.guard_header import NewerGuard, newer_guard
 from shardwright.platforms.kubernetes.manifests import Manifest, manifests, public_configuration, wanted_members
 from shardwright.platforms.kubernetes.namespace_policies import NamespacePolicies, fitted_policies
 from shardwright.platforms.kubernetes.ownership import SHARD
@@ -25,6 +25,8 @@ from shardwright.platforms.kubernetes.storage_class import VolumeClasses, volume
 from shardwright.platforms.kubernetes.volumes import adopting_pods, changed_claims, used_claims, with_volume_consent
 from shardwright.server.appendonly import appendonly_of
 from shardwright.spec.model import ClusterSpec
+
+GUARD = "guard.sh"
 
 
 @frozen
@@ -80,7 +82,7 @@ class Blueprint:
             pending=pending,
             claim_class=self.classes.for_new_claims,
         )
-        return with_newer_guard(objects, self.deployed_guard)
+        return _with_newer_guard(objects, self.deployed_guard)
 
 
 def blueprint_of(
@@ -131,3 +133,23 @@ def _members(spec: ClusterSpec, snapshot: Snapshot) -> dict[str, int]:
         if shard not in with_sets:  # the cluster was removed, or a run ended while it replaced the StatefulSet
             members[shard] = max(ordinal + 1, members.get(shard, 0))
     return members
+
+
+def _with_newer_guard(objects: tuple[Manifest, ...], deployed: str) -> tuple[tuple[Manifest, ...], NewerGuard | None]:
+    """The objects with the `deployed` guard if it is that of a later shardwright, and how the two guards differ."""
+    config_map = next(one for one in objects if one.kind == "ConfigMap")
+    other_fields, key, ours = config_map.text.rpartition(f"\n  {GUARD}: |\n")  # it is the last field
+    newer = newer_guard(deployed, dedent(ours))
+    if newer is None or newer.outdated:
+        return objects, newer
+    kept = replace(config_map, text=other_fields + key + indent(deployed, "    "))
+    return tuple(kept if one is config_map else one for one in objects), newer
+
+
+def way_back(cluster: str, namespace: str) -> str:
+    """The command after which a deploy replaces the guard."""
+    kubectl = f"kubectl -n {namespace}"
+    return (
+        f"{kubectl} get configmap {cluster} -o json | sed 's/# version: /# was: /' | {kubectl} replace -f -  "
+        "and add  --data allow=takes-over-fields"
+    )

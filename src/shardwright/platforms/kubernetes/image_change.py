@@ -1,21 +1,26 @@
-"""Refuses an image that could not read the data of the running one, before any pod gets it. Pure.
+"""Refuses an image that could not read the data of the running one, or that would reject its settings and rules. Pure.
 
-Only the names of the images are known then. Names without a product and a version are not judged: the first replica
-that restarts with such an image shows whether it works.
+That is before any pod gets it, so only the names of the images are known. Names without a product and a version are not
+judged: the first replica that restarts with such an image shows whether it works.
+
+All pods share the ConfigMap and the Secret. So after a wrong line there, no container that ends would start again.
 """
 
 from __future__ import annotations
 
 import re
 from collections.abc import Collection, Iterable
+from dataclasses import replace
 
-from shardwright.engines import Version, blocked, check_setting, engine_of
+from shardwright.engines import Version, VersionRange, blocked, check_setting, engine_of, tables_in
 from shardwright.engines.settings import UNCHECKED
 from shardwright.engines.upgrade_paths import product_switch
 from shardwright.errors import PlanError
 from shardwright.model.consent import missing_consent
 from shardwright.platforms.kubernetes.pod_names import pods_of
 from shardwright.platforms.kubernetes.pods import PodState
+from shardwright.server.config_lines import values_of
+from shardwright.server.rejected_lines import rejected_lines
 from shardwright.spec.model import ClusterSpec
 
 _NAMED = re.compile(r"(?:^|/)(redis|valkey):v?((?:[6-9]|[1-9]\d)\.\d+)\b")
@@ -58,3 +63,28 @@ def refuse_image_change(pods: Collection[PodState], image: str, allowed: Collect
     for old in filter(None, map(_NAMED.search, sorted(running or {pod.image for pod in pods}))):
         if error := missing_consent(product_switch(f"the image {old.string}", old[1], new[1]), allowed, "the change"):
             raise error
+
+
+def with_new_settings(spec: ClusterSpec, before: str, pods: Collection[PodState]) -> ClusterSpec:
+    """The spec with only those settings that its image has yet to start with. `before` is the deployed configuration.
+
+    A late patch may have a setting that its table lacks. What is deployed with this image must not stop a repair.
+    """
+    if not any(pod.running and pod.image == pods_of(spec).image for pod in pods):
+        return spec
+    deployed = values_of(before)
+    return replace(spec, settings=tuple(line for line in spec.settings if deployed.get(line[0].lower()) != line[1]))
+
+
+def depends_on_version(spec: ClusterSpec) -> bool:
+    """Whether some version of the engine would reject a line."""
+    tables = tables_in(engine_of(spec.engine.product.value).product, VersionRange())
+    return any(any(rejected_lines(spec, table.version, pods_of(spec).image)) for table in tables)
+
+
+def rejected_by_version(spec: ClusterSpec, version: Version) -> list[PlanError]:
+    """The errors for the image of `spec`, which has this version."""
+    image, engine = pods_of(spec).image, engine_of(spec.engine.product.value)
+    errors = [*rejected_lines(spec, version, f"{image} ({engine.product} {version.major}.{version.minor})")]
+    hint = "remove it, or write an image that has it into kubernetes.image"
+    return [PlanError(error.code, error.message, hint=hint) for error in errors]

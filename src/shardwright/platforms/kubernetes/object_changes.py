@@ -1,8 +1,14 @@
-"""`ObjectChange` and `DryRun`: what an apply would do to one object. Pure."""
+"""`ObjectChange` and `DryRun`: what an apply would do to one object. Pure.
+
+Only a new StatefulSet can get other claims, so these are compared apart.
+"""
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator
+import json
+from collections.abc import Iterable, Iterator, Mapping
+from dataclasses import replace
+from typing import Any
 
 from shardwright.errors import ShardwrightError, merged
 from shardwright.model.drift import Drift, Fix, Truth
@@ -11,9 +17,13 @@ from shardwright.model.option_words import ENVIRONMENT
 from shardwright.platforms.kubernetes.differences import FieldChange
 from shardwright.platforms.kubernetes.manifests import Manifest
 from shardwright.platforms.kubernetes.pods import Object
+from shardwright.platforms.kubernetes.storage_class import template_class
+from shardwright.spec.text.yaml_lines import read_yaml
+from shardwright.spec.values.quantity import bytes_of_quantity
 
 CLAIM = "PersistentVolumeClaim"
 UNPROTECTED = FieldChange("protection from pruning", "off", "on")
+_SIZE, _CLASS = "size of volumes", "class of new volumes"
 
 
 @frozen
@@ -76,3 +86,36 @@ def rows_of(change: ObjectChange) -> Iterator[Drift]:
     for field in change.fields:
         wanted, found = field.wanted or "nothing", field.found or "nothing"
         yield Drift("drift-object", Truth.FILE, subject, field.path, wanted, found, Fix.DEPLOY, hint)
+
+
+def claim_changes(manifest: Manifest, found: Mapping[str, Any] | None) -> tuple[FieldChange, ...]:
+    """The differences for which a StatefulSet is created again. Kubernetes refuses any others in its claims."""
+    if not manifest.volumes or found is None or not found.get("spec", {}).get("volumeClaimTemplates"):
+        return ()
+    changes = []
+    size = str(_claim(found)["resources"]["requests"]["storage"])
+    if bytes_of_quantity(size) != bytes_of_quantity(manifest.volumes):
+        changes.append(FieldChange(_SIZE, size, manifest.volumes))
+    present, wanted = template_class(found), manifest.storage_class
+    if present is not None and wanted is not None and present != wanted:
+        changes.append(FieldChange(_CLASS, present or "the default", wanted or "the default"))
+    return tuple(changes)
+
+
+def without_claim_changes(manifest: Manifest, found: Mapping[str, Any] | None) -> Manifest:
+    """The manifest without its `claim_changes`, so that a dry run can judge the rest."""
+    changed = {change.path for change in claim_changes(manifest, found)}
+    if found is None or not changed:
+        return manifest
+    stateful_set: Any = read_yaml(manifest.text, spec=False).data
+    claim = _claim(stateful_set)
+    claim["resources"] = _claim(found)["resources"]
+    if _CLASS in changed:
+        claim.pop("storageClassName", None)
+        if present := template_class(found):
+            claim["storageClassName"] = present
+    return replace(manifest, text=json.dumps(stateful_set))
+
+
+def _claim(stateful_set: Mapping[str, Any]) -> Any:
+    return stateful_set["spec"]["volumeClaimTemplates"][0]["spec"]

@@ -14,19 +14,22 @@ from shardwright.model.consent import missing_consent
 from shardwright.model.frozen import frozen
 from shardwright.model.refusals import collected
 from shardwright.model.report import Finding
-from shardwright.platforms.kubernetes.blueprint import Blueprint
+from shardwright.platforms.kubernetes.blueprint import Blueprint, way_back
 from shardwright.platforms.kubernetes.coming_restarts import coming_restarts, restart_reason
-from shardwright.platforms.kubernetes.deployed_guard import way_back
 from shardwright.platforms.kubernetes.expose import KEY, refuse_old_engine, refuse_redirection
-from shardwright.platforms.kubernetes.image_change import refuse_image_change, unknown_settings
-from shardwright.platforms.kubernetes.image_settings import rejected_by_version, with_new_settings
+from shardwright.platforms.kubernetes.image_change import (
+    refuse_image_change,
+    rejected_by_version,
+    unknown_settings,
+    with_new_settings,
+)
 from shardwright.platforms.kubernetes.lost_members import missing_fence
 from shardwright.platforms.kubernetes.manifests import public_configuration, server_files
 from shardwright.platforms.kubernetes.memory_change import fitted_to_limits, lower_limit
 from shardwright.platforms.kubernetes.object_changes import ObjectChange, error_of
 from shardwright.platforms.kubernetes.pending_files import PendingFiles
-from shardwright.platforms.kubernetes.pod_memory import refuse_low_default, require_room, resized_pods
 from shardwright.platforms.kubernetes.pod_names import declared_names, pod_names, pods_of, set_of
+from shardwright.platforms.kubernetes.pod_resources import refuse_low_default, require_room, resized_pods
 from shardwright.platforms.kubernetes.pods import PodState
 from shardwright.platforms.kubernetes.refused_changes import (
     refuse_half_restored,

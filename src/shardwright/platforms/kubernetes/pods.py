@@ -156,7 +156,7 @@ def pod_state(pod: Object) -> PodState:
     meta, spec, status = pod["metadata"], pod["spec"], pod.get("status") or {}
     labels = meta.get("labels") or {}
     every = container_statuses(pod)
-    others = {one.get("name"): one for one in every}
+    others: dict[Any, Object] = {one.get("name"): one for one in every}
     container = server_container(pod)
     server: Object = others.pop(container.get("name"), {})
     readiness: Object = next((one for one in status.get("conditions") or () if one.get("type") == "Ready"), {})

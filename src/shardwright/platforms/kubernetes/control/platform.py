@@ -31,7 +31,12 @@ from shardwright.platforms.kubernetes.control.failures.down_pods import (
     pods_behind,
     remove_old_marks,
 )
-from shardwright.platforms.kubernetes.control.failures.pod_problems import failing_pods, node_drift, pod_drift
+from shardwright.platforms.kubernetes.control.failures.pod_problems import (
+    data_not_reached,
+    failing_pods,
+    node_drift,
+    pod_drift,
+)
 from shardwright.platforms.kubernetes.control.network import client_service
 from shardwright.platforms.kubernetes.control.network.client_service import (
     ClientService,
@@ -42,9 +47,9 @@ from shardwright.platforms.kubernetes.control.network.client_service import (
 from shardwright.platforms.kubernetes.control.network.outer_services import surplus_drift
 from shardwright.platforms.kubernetes.control.own_objects import read_objects, read_server_file
 from shardwright.platforms.kubernetes.control.pods import readiness
-from shardwright.platforms.kubernetes.control.pods.last_saves import last_saves
 from shardwright.platforms.kubernetes.control.pods.look_pods import Places
 from shardwright.platforms.kubernetes.control.pods.pod_fault import PodFault
+from shardwright.platforms.kubernetes.control.pods.pod_queries import last_saves
 from shardwright.platforms.kubernetes.control.pods.readiness import Readiness, is_ready
 from shardwright.platforms.kubernetes.control.pods.refresh_files import unconfirmed_files
 from shardwright.platforms.kubernetes.control.pods.silent_servers import silence_cause
@@ -61,7 +66,6 @@ from shardwright.platforms.kubernetes.control.rollout.start_pods import PodStart
 from shardwright.platforms.kubernetes.control.rollout.stopped_sets import refuse_stopped
 from shardwright.platforms.kubernetes.control.rollout.supervisor import PodSupervisor
 from shardwright.platforms.kubernetes.control.rollout.take_snapshot import completed, read_policies, read_snapshot
-from shardwright.platforms.kubernetes.control.storage.unreached_data import data_not_reached
 from shardwright.platforms.kubernetes.control.storage.volumes import read_claims
 from shardwright.platforms.kubernetes.manifests import public_configuration, tls_secret
 from shardwright.platforms.kubernetes.module_pods import unloaded_findings
@@ -69,9 +73,8 @@ from shardwright.platforms.kubernetes.namespace_policies import fitted_policies
 from shardwright.platforms.kubernetes.nodes import unchecked_nodes
 from shardwright.platforms.kubernetes.object_changes import rows_of
 from shardwright.platforms.kubernetes.plan import plan_rollout
-from shardwright.platforms.kubernetes.pod_memory import memory_findings, pod_fork_findings
 from shardwright.platforms.kubernetes.pod_names import declared_names, declared_seats, pods_of
-from shardwright.platforms.kubernetes.pod_requests import request_findings
+from shardwright.platforms.kubernetes.pod_resources import memory_findings, pod_fork_findings, request_findings
 from shardwright.platforms.kubernetes.pods import PodState
 from shardwright.platforms.kubernetes.snapshot import Snapshot
 from shardwright.platforms.kubernetes.storage_class import volume_classes

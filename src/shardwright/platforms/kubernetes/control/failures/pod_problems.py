@@ -1,9 +1,10 @@
-"""What is wrong with the pods of a cluster, in the words of Kubernetes: for `status`, `verify` and `drift`."""
+"""What is wrong with the pods of a cluster, in the words of Kubernetes."""
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterable, Iterator
+from collections.abc import Collection, Iterable, Iterator, Mapping
 
+from shardwright.errors import PlanError
 from shardwright.model.drift import Drift, Fix, Truth
 from shardwright.model.option_words import ENVIRONMENT
 from shardwright.model.placement import PlaceForecast
@@ -13,7 +14,7 @@ from shardwright.platforms.kubernetes.control.failures.lost_nodes import lost_no
 from shardwright.platforms.kubernetes.control.pods.watch_pods import PodWait, read_pods, read_revisions
 from shardwright.platforms.kubernetes.lost_members import taint_command
 from shardwright.platforms.kubernetes.pod_names import pods_of
-from shardwright.platforms.kubernetes.pods import remedy
+from shardwright.platforms.kubernetes.pods import PodState, remedy
 from shardwright.spec.model import ClusterSpec
 
 _DEPLOY = f"shardwright deploy {ENVIRONMENT}"
@@ -58,3 +59,25 @@ def pod_drift(api: Api, spec: ClusterSpec, failing: Iterable[Finding]) -> Iterat
             yield Drift("drift-restart", Truth.ENGINE, name, "image", image, pod.image, Fix.RESTART, hint)
         elif (newest := revisions.get(pod.shard, pod.revision)) != pod.revision:
             yield Drift("drift-restart", Truth.SERVICE, name, "pod template", newest, pod.revision, Fix.RESTART, hint)
+
+
+def silent_pods(names: Iterable[str], pods: Mapping[str, PodState]) -> list[str]:
+    """Those of `names` whose servers have not started, or are ending."""
+    return [name for name in names if name not in pods or not pods[name].answers]
+
+
+def data_not_reached(names: Iterable[str], pods: Mapping[str, PodState], wait: PodWait) -> PlanError | None:
+    """The refusal to give up a shard while one of these pods is silent; None if all of them answer.
+
+    The servers would take the shard for lost. That happens when a sync deletes its pods before a deploy has emptied them.
+    """
+    silent = silent_pods(names, pods)
+    if not silent:
+        return None
+    reasons, lines = wait.why_not_running(silent, pods), []
+    for name in silent:
+        why = ": ".join(filter(None, reasons.get(name, ()))) or ("is starting" if name in pods else "does not exist")
+        lines.append(f"\n- data-{name}: its pod: {why}")
+    text = f"no running server has the data of a shard, but these claims may have it:{''.join(lines)}"
+    hint = "make their pods run, and deploy again; for a pod that nothing creates, put replicas back in cluster.yml"
+    return PlanError("data-not-reached", text, hint=hint)

@@ -14,8 +14,8 @@ from shardwright.errors import ObservationError
 from shardwright.model.log import SECOND, LogLine, LogQuery
 from shardwright.model.process import SERVER, seat_name
 from shardwright.model.seat import Seat
-from shardwright.platforms.kubernetes.control.client.api import Api, Object, Status
-from shardwright.platforms.kubernetes.pods import container_statuses, pod_state
+from shardwright.platforms.kubernetes.control.client.api import Api, Status
+from shardwright.platforms.kubernetes.pods import Object, container_statuses, pod_state
 
 _TIME = re.compile(r"(\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d)(?:\.(\d{1,9}))?(Z|[+-]\d\d:\d\d) ?")
 _NO_CONTAINER = (400, 404)
@@ -69,7 +69,7 @@ class ContainerLogs:
             raise ObservationError("log-missing", text, hint=f"kubectl get statefulsets -n {self.api.namespace}")
         for status in container_statuses(pod):
             if status["name"] == self._container and ("running" in status.get("state", {}) or _end(status)):
-                return dict(status)
+                return status
         state = pod_state(pod)
         text = ": ".join(filter(None, (f"{self.source} has not started", state.reason, state.words)))
         raise ObservationError("log-missing", text, hint=f"kubectl describe pod -n {self.api.namespace} {name}")
@@ -115,7 +115,7 @@ class ContainerLogs:
 
 def _end(status: Object) -> Object:
     """How the last container ended; empty if none has."""
-    return dict(status.get("state", {}).get("terminated") or status.get("lastState", {}).get("terminated") or {})
+    return status.get("state", {}).get("terminated") or status.get("lastState", {}).get("terminated") or {}
 
 
 def _split(line: str) -> tuple[int | None, str]:

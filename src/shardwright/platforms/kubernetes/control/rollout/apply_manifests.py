@@ -13,14 +13,21 @@ from typing import Any
 
 from shardwright.errors import PlanError, ShardwrightError
 from shardwright.model.hazard_kind import HazardKind
-from shardwright.platforms.kubernetes.claim_templates import claim_changes, without_claim_changes
 from shardwright.platforms.kubernetes.control.client.api import MANAGER, Api, Object, Status
 from shardwright.platforms.kubernetes.control.own_objects import protect_objects
 from shardwright.platforms.kubernetes.control.pods.stale_containers import same_data_note
 from shardwright.platforms.kubernetes.control.storage.volumes import release_set
 from shardwright.platforms.kubernetes.differences import differences
 from shardwright.platforms.kubernetes.manifests import Manifest
-from shardwright.platforms.kubernetes.object_changes import CLAIM, UNPROTECTED, DryRun, ObjectChange, error_of
+from shardwright.platforms.kubernetes.object_changes import (
+    CLAIM,
+    UNPROTECTED,
+    DryRun,
+    ObjectChange,
+    claim_changes,
+    error_of,
+    without_claim_changes,
+)
 from shardwright.platforms.kubernetes.ownership import MANAGED_BY, MARK, labels_of, owner, with_labels_of
 from shardwright.platforms.kubernetes.pruning import PROTECTION, SYNC_OPTIONS, missing_protection, with_first_protection
 from shardwright.ports import Clock

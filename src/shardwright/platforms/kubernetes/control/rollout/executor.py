@@ -14,8 +14,7 @@ from shardwright.platforms.kubernetes.control.pods.watch_pods import FirstStarts
 from shardwright.platforms.kubernetes.control.rollout.apply_manifests import compare
 from shardwright.platforms.kubernetes.control.rollout.object_writer import ObjectWriter
 from shardwright.platforms.kubernetes.control.rollout.start_pods import PodStart
-from shardwright.platforms.kubernetes.control.rollout.try_images import try_images
-from shardwright.platforms.kubernetes.control.rollout.try_modules import try_modules
+from shardwright.platforms.kubernetes.control.rollout.trials import try_images, try_modules
 from shardwright.platforms.kubernetes.control.storage.disk_pods import end_disk_pods
 from shardwright.platforms.kubernetes.control.storage.eviction_note import drop_eviction_notes
 from shardwright.platforms.kubernetes.control.storage.volumes import label_unused, mark_claims, read_claims
@@ -24,8 +23,8 @@ from shardwright.platforms.kubernetes.manifests import server_files
 from shardwright.platforms.kubernetes.object_changes import ObjectChange
 from shardwright.platforms.kubernetes.pending_files import PendingFiles
 from shardwright.platforms.kubernetes.plan import Rollout
-from shardwright.platforms.kubernetes.pod_memory import resized_pods
 from shardwright.platforms.kubernetes.pod_names import declared_names, pod_names, pods_of
+from shardwright.platforms.kubernetes.pod_resources import resized_pods
 from shardwright.platforms.kubernetes.volumes import with_volume_consent
 from shardwright.waiting import Wait
 

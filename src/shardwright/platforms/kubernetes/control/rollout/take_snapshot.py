@@ -13,17 +13,16 @@ from shardwright.platforms.kubernetes.control.client.api import MANAGER, Api, Ob
 from shardwright.platforms.kubernetes.control.failures.lost_nodes import lost_members
 from shardwright.platforms.kubernetes.control.network.outer_services import surplus_services
 from shardwright.platforms.kubernetes.control.own_objects import read_objects
-from shardwright.platforms.kubernetes.control.pods.mounted_files import SCRIPTS, mounted_files
+from shardwright.platforms.kubernetes.control.pods.pod_queries import SCRIPTS, mounted_files
 from shardwright.platforms.kubernetes.control.pods.watch_pods import read_pods, selector
 from shardwright.platforms.kubernetes.control.records.reconciler_status import has_release
 from shardwright.platforms.kubernetes.control.records.secrets import secret_fields
 from shardwright.platforms.kubernetes.control.rollout.apply_manifests import dry_runs
 from shardwright.platforms.kubernetes.control.rollout.outdated_pods import read_templates
-from shardwright.platforms.kubernetes.control.rollout.try_images import engine_in
+from shardwright.platforms.kubernetes.control.rollout.trials import engine_in
 from shardwright.platforms.kubernetes.control.storage.restores import is_closed
 from shardwright.platforms.kubernetes.control.storage.volumes import read_claims
-from shardwright.platforms.kubernetes.image_change import version_of_image
-from shardwright.platforms.kubernetes.image_settings import depends_on_version, with_new_settings
+from shardwright.platforms.kubernetes.image_change import depends_on_version, version_of_image, with_new_settings
 from shardwright.platforms.kubernetes.ownership import MARK, labels_of
 from shardwright.platforms.kubernetes.pod_names import declared_names, pods_of
 from shardwright.platforms.kubernetes.snapshot import Snapshot

@@ -1,4 +1,7 @@
-"""Judges `maxmemory` against the limit that pods really have. A LimitRange or a webhook may set one that the spec lacks."""
+"""Judges the limits and requests that pods really have. Pure.
+
+A LimitRange, a webhook or a patch may set what the spec lacks.
+"""
 
 from __future__ import annotations
 
@@ -7,6 +10,7 @@ from collections.abc import Collection, Iterable, Iterator, Mapping
 from shardwright.errors import PlanError
 from shardwright.model.option_words import ENVIRONMENT
 from shardwright.model.report import Finding, Report, Severity
+from shardwright.model.wording import count
 from shardwright.platforms.kubernetes.coming_restarts import OLD_TEMPLATE, restart_reason
 from shardwright.platforms.kubernetes.memory_change import lower_limit, maxmemory_of, oversized_settings, saves
 from shardwright.platforms.kubernetes.pod_names import pods_of
@@ -97,3 +101,16 @@ def _remedy(spec: ClusterSpec, limit: int) -> str:
         )
     fitting = fitting_maxmemory(limit, 1, saves=saves(spec))
     return "set kubernetes.resources.limits.memory" + (f", or write settings.maxmemory: {fitting}" if fitting else "")
+
+
+def request_findings(pods: Iterable[PodState]) -> Iterator[Finding]:
+    """One warning for all servers without requests. A default would keep a restarted pod Pending on a full node."""
+    lacking = [pod for pod in pods if pod.unrequested]
+    if not lacking:
+        return
+    text = (
+        f"{count(len(lacking), 'server requests', 'servers request')} no {' and no '.join(lacking[0].unrequested)} "
+        "(kubernetes.resources): a busy node starves or evicts such pods first"
+    )
+    hint = "set kubernetes.resources.requests, such as {cpu: 500m, memory: 2Gi}, if the nodes have that much room"
+    yield Finding("pod-no-requests", Severity.WARNING, lacking[0].name, text, hint)

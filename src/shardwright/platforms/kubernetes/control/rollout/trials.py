@@ -1,13 +1,14 @@
-"""`try_images`: runs new images in a pod of its own, before a server without a replica gets them.
+"""Tries new images and modules in a pod of their own, before the members get a new template.
 
-Elsewhere, the first replica that restarts is the trial. A namespace without room for that pod gets a warning, because a
-refusal would block each of its upgrades.
+Images are tried only for a server without a replica. Elsewhere, the first replica that restarts is the trial. A namespace
+without room for the pod gets a warning, because a refusal would block each of its upgrades.
 """
 
 from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Mapping, Sequence
+from contextlib import ExitStack
 from typing import Any
 from uuid import uuid4
 
@@ -19,18 +20,19 @@ from shardwright.platforms.kubernetes.control.client.api import Api, Object, Sta
 from shardwright.platforms.kubernetes.control.client.port_forward import PodStreams
 from shardwright.platforms.kubernetes.control.pods.trial_sets import START_LIMIT, end_trials, running_trial, watch_trial
 from shardwright.platforms.kubernetes.control.rollout.outdated_pods import read_templates
-from shardwright.platforms.kubernetes.image_settings import rejected_by_version
+from shardwright.platforms.kubernetes.image_change import rejected_by_version
 from shardwright.platforms.kubernetes.manifests import Manifest
+from shardwright.platforms.kubernetes.object_changes import ObjectChange
 from shardwright.platforms.kubernetes.pod_names import pods_of, set_name
 from shardwright.platforms.kubernetes.pods import HOPELESS, PodState, last_warnings, pod_state, remedy, server_container
 from shardwright.platforms.kubernetes.template_changes import new_images
-from shardwright.platforms.kubernetes.trial_pod import STARTED, image_set, trial_result
+from shardwright.platforms.kubernetes.trial_pod import LOADED, STARTED, image_set, trial_name, trial_result, trial_set
+from shardwright.platforms.module_trial import HINT
 from shardwright.ports import Clock
 from shardwright.spec.model import ClusterSpec
 from shardwright.spec.text.yaml_lines import read_yaml
 from shardwright.waiting import Wait
 
-PHASE = "try the image"
 CONNECT_SECONDS, ANSWER_SECONDS = 5.0, 10.0
 PULL_PATIENCE = 45.0
 """Seconds after which a pull that fails ends the trial. The kubelet has tried it three times by then."""
@@ -72,9 +74,9 @@ def try_images(
         # Not the pod itself: webhooks may have rewritten its images.
         old = templates.get(pod.revision) or (api.get("StatefulSet", name) or stateful_set)["spec"]["template"]
         if images := new_images(old, template):
-            with reporting(progress, PHASE) as phase:
+            with reporting(progress, "try the image") as phase:
                 try:
-                    _judge(api, spec, pod, _run_trial(api, clock, spec, template, images, pod.node))
+                    _judge_image(api, spec, pod, _run_images(api, clock, spec, template, images, pod.node))
                 except _NoRoom as obstacle:
                     phase.result = "skipped, because the trial pod did not run"
                     message = f"the new image was not tried before {pod.name} got it: {obstacle}"
@@ -84,7 +86,7 @@ def try_images(
     return ()
 
 
-def _run_trial(api: Api, clock: Clock, spec: ClusterSpec, template: Object, images: Sequence[str], node: str) -> str:
+def _run_images(api: Api, clock: Clock, spec: ClusterSpec, template: Object, images: Sequence[str], node: str) -> str:
     obstacles = []
     # A LimitRange or a quota may ask for more than a small pod has.
     for resources in (_SMALL, server_container(template).get("resources") or {}):
@@ -92,7 +94,7 @@ def _run_trial(api: Api, clock: Clock, spec: ClusterSpec, template: Object, imag
         manifest = image_set(spec, name, template, images, node, resources)
         try:
             with running_trial(api, manifest) as owner:
-                return _await_result(api, clock, spec, name, owner)
+                return _await_images(api, clock, spec, name, owner)
         except (Status, _NoRoom) as obstacle:
             obstacles.append(str(obstacle))
     if any(image in obstacles[0] for image in images):  # a policy would turn down the server's pod, too
@@ -100,7 +102,7 @@ def _run_trial(api: Api, clock: Clock, spec: ClusterSpec, template: Object, imag
     raise _NoRoom(obstacles[0])
 
 
-def _await_result(api: Api, clock: Clock, spec: ClusterSpec, name: str, owner: str) -> str:
+def _await_images(api: Api, clock: Clock, spec: ClusterSpec, name: str, owner: str) -> str:
     wait = Wait(clock, 2 * START_LIMIT, pause=0.3, longest_pause=1.0)
     pod = None
     for found in watch_trial(api, wait, spec.name, owner):
@@ -125,7 +127,7 @@ def _await_result(api: Api, clock: Clock, spec: ClusterSpec, name: str, owner: s
     raise _unusable(text, f"see  kubectl events -n {api.namespace}; then deploy again")
 
 
-def _judge(api: Api, spec: ClusterSpec, pod: PodState, result: str) -> None:
+def _judge_image(api: Api, spec: ClusterSpec, pod: PodState, result: str) -> None:
     """A tag such as `latest`, or a digest, tells the version only now."""
     image = pods_of(spec).image
     if not result.startswith(STARTED):
@@ -155,3 +157,56 @@ def _unusable(why: str, hint: str) -> ApplyError:
 
 def _prefix(spec: ClusterSpec) -> str:
     return f"{spec.name[:38]}-trial-"
+
+
+def try_modules(
+    api: Api, clock: Clock, spec: ClusterSpec, changes: Sequence[ObjectChange], progress: Progress
+) -> tuple[Finding, ...]:
+    """Try the modules if `changes` give pods a new template. Returns a warning if the trial pod does not run.
+
+    Raises:
+        ApplyError: ``module-unloadable``.
+    """
+    change = next(filter(_has_new_template, changes), None)
+    if change is None or not spec.modules:
+        return ()
+    with reporting(progress, "try the modules") as phase:
+        warnings = _run_modules(api, clock, spec, change)
+        if warnings:
+            phase.result = "skipped, because the trial pod did not run"
+    return warnings
+
+
+def _run_modules(api: Api, clock: Clock, spec: ClusterSpec, change: ObjectChange) -> tuple[Finding, ...]:
+    end_trials(api, spec.name)
+    with ExitStack() as trial:
+        # Only a rejected StatefulSet is a warning. A later error could hide modules that did not load.
+        try:
+            owner = trial.enter_context(running_trial(api, trial_set(spec, change.manifest.text)))
+        except Status as status:
+            return (_untried(spec, str(status)),)
+        result = _await_modules(api, clock, spec, owner)
+    if not result:
+        return (_untried(spec, "it found no node, no image or no quota in time"),)
+    if result != LOADED:
+        text = f"the pods can't load their modules; a trial server says: {result}"
+        raise ApplyError("module-unloadable", text, hint=HINT)
+    return ()
+
+
+def _has_new_template(change: ObjectChange) -> bool:
+    paths = [field.path for field in change.fields] or ["spec.template"]
+    return change.manifest.kind == "StatefulSet" and any(path.startswith("spec.template") for path in paths)
+
+
+def _await_modules(api: Api, clock: Clock, spec: ClusterSpec, owner: str) -> str:
+    """The result of the pod whose StatefulSet has the ID `owner`; empty if there is none in time."""
+    for pod in watch_trial(api, Wait(clock, START_LIMIT, pause=0.5), spec.name, owner):
+        if pod is not None and (result := trial_result(pod)):
+            return result
+    return ""
+
+
+def _untried(spec: ClusterSpec, why: str) -> Finding:
+    text = f"the modules were not tried before the pods got them: {trial_name(spec)} did not run ({why})"
+    return Finding("modules-untried", Severity.WARNING, spec.name, text, "leave room for one more pod like a server's")

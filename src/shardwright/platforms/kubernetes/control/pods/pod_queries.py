@@ -1,0 +1,72 @@
+"""Asks inside running pods what the API server can't tell. Read-only."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from contextlib import suppress
+
+from shardwright.model.work import Work
+from shardwright.platforms.file_work import SECONDS as SAVE_SECONDS
+from shardwright.platforms.file_work import parse_work, work_script
+from shardwright.platforms.kubernetes.containers import VOLUME
+from shardwright.platforms.kubernetes.control.client.api import SECONDS, Api
+from shardwright.platforms.kubernetes.control.client.port_forward import PodStreams
+from shardwright.platforms.kubernetes.pods import POD_SCRIPT, PodState
+
+SCRIPTS = "/etc/shardwright"
+"""Where a server's container has the cluster's ConfigMap."""
+_MOST_BYTES = 2**21
+_MOST_PODS = 2
+SAVE_CONNECT_SECONDS = 2.0
+
+
+def mounted_files(api: Api, pods: Iterable[PodState], directory: str, pattern: str = "*") -> dict[str, str]:
+    """The files of a directory in the server's container, by name; none if no pod tells.
+
+    A kubelet keeps the files of a ConfigMap or Secret after that is deleted.
+    """
+    script = (
+        f"""cd {directory} && for f in {pattern}; do echo "$f" && sed 's/^/ /' "$f" && echo || exit; done && echo ."""
+    )
+    answering = sorted((pod for pod in pods if pod.answers), key=lambda pod: not pod.ready)
+    for pod in answering[:_MOST_PODS]:
+        with suppress(OSError):
+            lines = PodStreams(api).script(pod.name, script, SECONDS, SECONDS, most_bytes=_MOST_BYTES)
+            if lines[-1:] == ["."]:
+                return _by_name(lines[:-1])
+    return {}
+
+
+def _by_name(lines: Iterable[str]) -> dict[str, str]:
+    files: dict[str, str] = {}
+    name = ""
+    for line in filter(None, lines):
+        if line.startswith(" "):
+            files[name] += f"{line[1:]}\n"
+        else:
+            name, files[line] = line, ""
+    return files
+
+
+def link_age(api: Api, pod: str) -> float | None:
+    """Seconds since its server last heard from a primary, by the pod's clock; None if it has no note, or can't be asked.
+
+    A server forgets that when it takes over, so its probe notes it.
+    """
+    try:
+        line = PodStreams(api).output(pod, (*POD_SCRIPT, "link-age"), SECONDS).strip()
+    except OSError:
+        return None
+    return float(line) if line.isdigit() else None
+
+
+def last_saves(api: Api, pods: Iterable[str]) -> list[Work]:
+    """How far the last saves of these ending pods are, for `Wait.work`. One that can't be entered shows none."""
+
+    def read(pod: str) -> list[Work]:
+        try:
+            return parse_work(pod, PodStreams(api).script(pod, work_script(VOLUME), SAVE_CONNECT_SECONDS, SAVE_SECONDS))
+        except OSError:
+            return []
+
+    return [work for works in api.run_parallel(read, pods) for work in works]
