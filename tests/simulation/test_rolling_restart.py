@@ -10,6 +10,7 @@ from dataclasses import replace
 import pytest
 from tests.kit.fake_cluster.supervisor import FakeSupervisor
 from tests.kit.fake_cluster.transport import FakeTransport, Killed
+from tests.kit.simulation.simulations import CALM
 from tests.kit.simulation.strategies import Network, topology
 from tests.simulation.rolling_scene import AT_START, BASE, Scene, Watched
 

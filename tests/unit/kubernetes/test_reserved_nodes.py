@@ -75,7 +75,7 @@ def test_a_deploy_after_a_removal_holds_the_nodes_while_it_creates_the_pods(verb
         if not sets_at_creation and "cache-server" in api.objects["StatefulSet"]:
             sets_at_creation.update(api.objects["StatefulSet"])
 
-    deployment.after_effect = note_sets
+    deployment.judge = note_sets
     getattr(deployment, verb)()
     held = [reservation(one) for name, one in sets_at_creation.items() if name != "cache-server"]
     assert sorted(held) == [(f"data-{name}", [emptied]) for name in sorted(others)]
