@@ -19,7 +19,7 @@ from shardwright.app.reconcile.sign_off import removal_hint
 from shardwright.errors import ShardwrightError
 from shardwright.model.frozen import frozen
 from shardwright.model.hazard_kind import HazardKind
-from shardwright.model.option_words import Wording, for_helm, for_reconciler
+from shardwright.model.option_words import ENVIRONMENT, Wording, for_environment, for_helm, for_reconciler
 from shardwright.model.progress import ProgressEvent
 from shardwright.model.report import Finding
 from shardwright.model.wording import count, listed
@@ -136,8 +136,9 @@ class Reporter:
         is_stopped = any(one.stopped for one in sets)  # then the deploy is refused
         empty = [] if is_stopped else [one.name for one in sets if not one.ordinals]
         if empty and not self._had_empty_sets:
+            command = for_environment(place)(f"shardwright stop {ENVIRONMENT}")
             # The wording would take the consent for one that the reconciler needs.
-            stop = self._wording(status, "")(f"shardwright stop {place}") + f" --allow {HazardKind.STOPS_SERVERS}"
+            stop = self._wording(status, "")(command) + f" --allow {HazardKind.STOPS_SERVERS}"
             message = (
                 f"somebody has scaled {listed(empty, 3)} to 0; the reconciler starts the pods again. To keep them down, "
                 f"run:  {stop}  Or pause the reconciler before you scale:  "
