@@ -226,7 +226,10 @@ def test_the_plan_imports_only_if_all_servers_are_fit_for_it(cluster):
     assert imports(TWO, 1, version="8.8.3")
     assert not imports(TWO, 1, version="8.2.9")
     assert not imports(ONE, 0, version="8.10.0")
-    assert not imports(ONE, 1, product="valkey", version="9.1.2")
+    assert not imports(TWO, 1, product="valkey", version="9.1.2")
+    # As a replica of the target, it would skip the keys that it can't read.
+    with pytest.raises(PlanError, match="engine-older"):
+        imports(ONE, 1, product="valkey", version="9.1.2")
     assert not imports(ONE, 0, modules=(ModuleState("search", 1, "/search.so", ()),))
     assert not imports(ONE, 0, modules=None)
     assert imports(ONE, 0, functions={"only there": "1"})

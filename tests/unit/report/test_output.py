@@ -27,6 +27,7 @@ from shardwright.model.progress import Moment, ProgressEvent
 from shardwright.model.report import Finding, Report, Severity
 from shardwright.model.run import Command, RunRecord, Verdict
 from shardwright.model.secret import Secret
+from shardwright.platforms.kubernetes.control.client.api import Api
 from shardwright.platforms.kubernetes.control.records.reconciler_status import (
     ReconcilerStatus,
     write_event,
@@ -163,6 +164,7 @@ def test_status_and_events_of_the_reconciler():
 
     class Recorder:
         namespace = "shop"
+        patch = Api.patch
 
         def path(self, *words):
             return "/".join(words)
