@@ -48,6 +48,7 @@ from shardwright.platforms.kubernetes.volumes import (
     refuse_other_mode,
     refuse_other_storage,
     refuse_second_cluster,
+    used_pods,
 )
 from shardwright.server.config_lines import values_of
 from shardwright.server.restore_access import is_restoring
@@ -152,7 +153,7 @@ class Rollout:
         pending = PendingFiles(before, stopped=frozenset({*blueprint.awaited, *self.surplus} - running))
         # A pod that is down gets the new image at once.
         pending = replace(pending, unknown=unknown_settings(spec, (pods[name] for name in running)))
-        used = {*pods, *pods_with_data(spec.name, claims)}
+        used = used_pods(spec.name, self.snapshot)
         pending = fitted_to_limits(pending, spec, self.resized, maxmemories, used)
         wanted_files = server_files(spec, processes, blueprint.appendonly, None)
         return None if server_files(spec, processes, blueprint.appendonly, pending) == wanted_files else pending

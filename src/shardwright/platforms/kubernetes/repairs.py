@@ -24,7 +24,7 @@ from shardwright.platforms.kubernetes.pod_names import pod_names, set_of
 from shardwright.platforms.kubernetes.pods import Object, server_container
 from shardwright.platforms.kubernetes.snapshot import Snapshot
 from shardwright.platforms.kubernetes.template_changes import containers_of
-from shardwright.platforms.kubernetes.volumes import pods_with_data
+from shardwright.platforms.kubernetes.volumes import used_pods
 from shardwright.spec.text.yaml_lines import read_yaml
 
 _OF_ANOTHER_DEPLOYMENT = {"pods-of-other-mode", "not-alone", "restore-unfinished"}
@@ -53,7 +53,7 @@ class Repairs:
 def plan_repairs(blueprint: Blueprint, snapshot: Snapshot, refusals: Sequence[ShardwrightError]) -> Repairs:
     """The repairs beside these refusals."""
     codes = {part.code for refusal in refusals for part in refusal.parts}
-    used = {*snapshot.pods, *pods_with_data(blueprint.spec.name, snapshot.claims)}
+    used = used_pods(blueprint.spec.name, snapshot)
     if not used or codes & _OF_ANOTHER_DEPLOYMENT:
         return Repairs()
     reaches_servers, objects = not codes & _OUT_OF_REACH, []
@@ -79,7 +79,7 @@ def plan_repairs(blueprint: Blueprint, snapshot: Snapshot, refusals: Sequence[Sh
 def missing_objects(blueprint: Blueprint, snapshot: Snapshot) -> list[Manifest]:
     """The objects that a deploy creates, except those of pods that have never run. Somebody may have deleted them."""
     members = pod_names(blueprint.spec.name, blueprint.members)
-    used = {*snapshot.pods, *pods_with_data(blueprint.spec.name, snapshot.claims)}
+    used = used_pods(blueprint.spec.name, snapshot)
     for_new_pods = {*map(set_of, members)} - {*map(set_of, used)}
     for name in {*members} - used:
         for_new_pods |= {name, outer_service(name), f"{snapshot.namespace}-{name}"}

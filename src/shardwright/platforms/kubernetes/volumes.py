@@ -107,6 +107,11 @@ def refuse_other_storage(spec: ClusterSpec, pods: Mapping[str, PodState], claims
         raise PlanError("volumes-changed", text, hint=hint)
 
 
+def used_pods(cluster: str, snapshot: Snapshot) -> set[str]:
+    """The pods that exist, or may have data."""
+    return {*snapshot.pods, *pods_with_data(cluster, snapshot.claims)}
+
+
 def has_new_volume(claim: Object) -> bool:
     """Whether a provisioner made the volume for this claim. It names the volume after the claim's ID."""
     return bool(claim["spec"].get("volumeName") == f"pvc-{claim['metadata']['uid']}")
