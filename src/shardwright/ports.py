@@ -7,10 +7,10 @@ gets one write and one read per round, however many commands that is.
 from __future__ import annotations
 
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
+from dataclasses import dataclass
 from typing import Protocol
 
 from shardwright.model.endpoint import Endpoint
-from shardwright.model.frozen import frozen
 from shardwright.model.log import LogLine, LogQuery
 from shardwright.model.report import Finding
 from shardwright.model.script_output import Output
@@ -109,7 +109,7 @@ class Clock(Protocol):
         ...
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class Unreachable:
     """`source` could not connect to the bus port of `target`, at `address` and `port`. `reason` is the system's.
 

@@ -2,11 +2,12 @@
 
 from __future__ import annotations
 
+from dataclasses import dataclass
+
 import paramiko
 from paramiko.pkey import UnknownKeyType
 
 from shardwright.adapters.known_hosts import fits, type_of
-from shardwright.model.frozen import frozen
 
 SUFFIX = "-cert-v01@openssh.com"
 """The end of the name of each type of certificate."""
@@ -15,7 +16,7 @@ _ALGORITHMS = ("ssh-ed25519", "ecdsa-sha2-", "rsa-sha2-")
 """How the names of accepted signatures begin. Like ssh, we accept none with SHA-1."""
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class Certificate:
     """The fields that decide about a login. Keys are in the wire format, and times in seconds since 1970."""
 

@@ -13,15 +13,14 @@ import os
 import re
 import time
 from collections.abc import Iterable, Iterator
+from dataclasses import dataclass
 from pathlib import Path
-
-from shardwright.model.frozen import frozen
 
 AUTHORITY = "@cert-authority"
 REVOKED = "@revoked"
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class Entry:
     """One line. `marker` is empty for a host's own key, and `key` is in the wire format of ssh."""
 

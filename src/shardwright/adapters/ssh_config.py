@@ -14,9 +14,9 @@ import shlex
 import subprocess
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import suppress
+from dataclasses import dataclass
 from pathlib import Path
 
-from shardwright.model.frozen import frozen
 from shardwright.spec.local_files.file_access import denial
 from shardwright.spec.model import Ssh
 from shardwright.spec.values.jump_host import NONE
@@ -33,7 +33,7 @@ _RELEVANT = re.compile(
 _DEFAULT_KEYS = {"~/.ssh/id_rsa", "~/.ssh/id_ecdsa", "~/.ssh/id_ed25519"}
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class Login:
     """How to log in to one host.
 

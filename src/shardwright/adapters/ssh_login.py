@@ -25,7 +25,7 @@ import threading
 import time
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import ExitStack, contextmanager, suppress
-from dataclasses import replace
+from dataclasses import dataclass, replace
 from functools import cache, partial
 from pathlib import Path
 from typing import Any, NamedTuple
@@ -38,7 +38,6 @@ from shardwright.adapters import ssh_config
 from shardwright.adapters.host_keys import HostKeys
 from shardwright.adapters.ssh import keep_alive
 from shardwright.adapters.ssh_config import Login, Options
-from shardwright.model.frozen import frozen
 from shardwright.model.host_key import KeyRejected
 from shardwright.spec.local_files.file_access import is_readable_file
 from shardwright.spec.local_files.ssh_key import has_passphrase
@@ -57,7 +56,7 @@ _WRITTEN: dict[str, Login] = {}
 """The login behind each configuration that `login_data` has written."""
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class _Target:
     """A host or jump host. `route` has the jump hosts before it; None: the ssh configuration decides."""
 

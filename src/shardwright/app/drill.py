@@ -12,7 +12,6 @@ from shardwright.app.last_copies import refuse_drill
 from shardwright.app.leftovers import undo_killed_run
 from shardwright.app.session import Session
 from shardwright.model.drill import DrillKind, DrillTarget
-from shardwright.model.frozen import frozen
 from shardwright.model.plan import Phase, Plan
 from shardwright.model.progress import PhaseProgress
 from shardwright.modes.mode import DrillOrder
@@ -32,7 +31,7 @@ def drill(session: Session) -> None:
     execute(session, _Drill(session))
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class Break:
     """Break `target`, or else the one of its kind with the most primaries; and repair it."""
 
@@ -70,7 +69,7 @@ class _Drill(Job[Break]):
         return _UndoableFault(self.session, self.session.platform.fault(target, seconds))
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class _UndoableFault:
     """`ports.Fault` that the front end can repair if a signal ends the run."""
 

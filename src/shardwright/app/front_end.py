@@ -3,13 +3,12 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Collection, Mapping
-from dataclasses import field
+from dataclasses import dataclass, field
 from typing import TYPE_CHECKING
 
 from shardwright.app.session import Session, warn_on_stderr
 from shardwright.errors import ShardwrightError
 from shardwright.model.deploy_stage import DeployStage
-from shardwright.model.frozen import frozen
 from shardwright.model.option_words import Wording
 from shardwright.model.progress import Progress, no_progress
 from shardwright.model.run import Command
@@ -21,7 +20,7 @@ if TYPE_CHECKING:
     from shardwright.platforms.hosts.control.connections import Connections
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class Operations:
     """The user's own steps for each host of a reboot, in place of a command.
 
@@ -34,7 +33,7 @@ class Operations:
     run: Callable[[HostSpec, float], None]
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class FrontEnd:
     """What a front end gives to a run.
 

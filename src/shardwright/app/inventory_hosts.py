@@ -9,7 +9,6 @@ from typing import Any
 
 from shardwright.adapters.inventory_entries import addresses_of, entries_of
 from shardwright.errors import Problem, SpecError
-from shardwright.model.frozen import frozen
 from shardwright.spec.inventory import Inventory, InventoryHost, Tool
 from shardwright.spec.local_files.file_access import may_exist
 from shardwright.spec.schema.document import InventorySection, SshSection
@@ -18,7 +17,7 @@ from shardwright.spec.text.yaml_lines import read_yaml
 from shardwright.spec.values.names import nearest
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class Origin:
     """Where the hosts of a spec come from.
 

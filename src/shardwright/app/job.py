@@ -4,23 +4,22 @@ from __future__ import annotations
 
 from abc import ABC, abstractmethod
 from collections.abc import Iterable
-from dataclasses import replace
+from dataclasses import dataclass, replace
 from typing import Generic, TypeVar
 
 from shardwright.errors import ShardwrightError
-from shardwright.model.frozen import frozen
 from shardwright.model.plan import Phase, Plan
 from shardwright.model.progress import PhaseProgress
 
 JobStep = TypeVar("JobStep")
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class PlatformStep:
     """Base of the steps that hosts or Kubernetes carry out. The platform lists them among its changes, as they happen."""
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class HostStep(PlatformStep):
     """A step on one host. `action` begins with a verb."""
 
@@ -31,7 +30,7 @@ class HostStep(PlatformStep):
         return f"{self.host}: {self.action}"
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class ReadingStep:
     """Base of the steps that change nothing, such as a comparison. They are shown, but not recorded as changes."""
 

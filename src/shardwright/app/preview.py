@@ -2,10 +2,11 @@
 
 from __future__ import annotations
 
+from dataclasses import dataclass
+
 from shardwright.app.stage_record import StageChanges
 from shardwright.errors import ShardwrightError
 from shardwright.model.deploy_stage import EVERY_HOST, DeployStage
-from shardwright.model.frozen import frozen
 from shardwright.model.placement import PlaceForecast, Placement
 from shardwright.model.plan import Plan, hosts_of_steps
 from shardwright.model.report import Finding
@@ -15,7 +16,7 @@ from shardwright.spec.memory_room import HostMemory
 from shardwright.spec.model import ClusterSpec
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class Preview:
     """Everything that a deploy would do.
 

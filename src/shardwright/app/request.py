@@ -2,13 +2,12 @@
 
 from __future__ import annotations
 
-from dataclasses import field
+from dataclasses import dataclass, field
 from enum import StrEnum
 from pathlib import Path
 
 from shardwright.model.backup_place import Place
 from shardwright.model.drill import DrillKind
-from shardwright.model.frozen import frozen
 from shardwright.model.run import Command
 
 
@@ -20,7 +19,7 @@ class Into(StrEnum):
     RUNNING = "running"
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class Request:
     """What the user asks for, in addition to the spec. `OPTIONS` explains the fields.
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import ExitStack
-from dataclasses import field, replace
+from dataclasses import dataclass, field, replace
 from functools import partial
 from pkgutil import resolve_name
 from platform import system
@@ -23,7 +23,6 @@ from shardwright.app.session import Session, Stage
 from shardwright.app.stage_record import StageChanges
 from shardwright.app.verbs import VERBS, Dry, Lock, Login, Verb, verb_of
 from shardwright.errors import ApplyError, PlanError, ServersSilent, ShardwrightError, unchanged
-from shardwright.model.frozen import frozen
 from shardwright.model.option_words import Wording
 from shardwright.model.report import Report
 from shardwright.model.run import RunRecord
@@ -33,7 +32,7 @@ from shardwright.platforms.hosts.platform import HostsPlatform
 from shardwright.report import ledger
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class Outcome:
     """How a run ended, unless it raised an error.
 

@@ -6,9 +6,9 @@ The first run after the upgrade says these steps. The changelog lists only those
 from __future__ import annotations
 
 from collections.abc import Callable, Collection, Iterator
+from dataclasses import dataclass
 
 from shardwright.model.auth_state import MEMBER_PREFIX
-from shardwright.model.frozen import frozen
 from shardwright.model.hazard_kind import HazardKind
 from shardwright.model.option_words import ENVIRONMENT
 from shardwright.model.report import Finding, Severity
@@ -18,7 +18,7 @@ from shardwright.spec.model import ClusterSpec, Mode
 CODE = "upgrade-step"
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class Upgrade:
     """What is known of a deployment that an earlier release has deployed.
 
@@ -52,7 +52,7 @@ class Upgrade:
         return len({host.zone for host in self.spec.hosts}) > 1
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class _Step:
     """A step of the upgrade to `release`."""
 

@@ -7,11 +7,10 @@ to be imported by what it uses.
 from __future__ import annotations
 
 from collections.abc import Mapping
-from dataclasses import field, replace
+from dataclasses import dataclass, field, replace
 from enum import Enum, auto
 
 from shardwright.app.request import Into, Request
-from shardwright.model.frozen import frozen
 from shardwright.model.run import Command
 
 
@@ -49,7 +48,7 @@ class Dry(Enum):
     SKIPS = auto()
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class HostsOnly:
     """The code and the hint with which a verb refuses pods."""
 
@@ -57,7 +56,7 @@ class HostsOnly:
     hint: str
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class Subcommand:
     """The command of a verb that only reads its options and runs. Other verbs have a function in `frontends.cli`.
 
@@ -74,7 +73,7 @@ class Subcommand:
     runs_script: bool = False
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class Role:
     """The Ansible role of a verb, which has the verb's name, and its module. `scripts/verb_files` writes both.
 
@@ -110,7 +109,7 @@ class Role:
         return "arguments" in self.older_names.values()
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class Verb:
     """One row.
 

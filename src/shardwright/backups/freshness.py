@@ -7,16 +7,16 @@ is an error.
 from __future__ import annotations
 
 from collections.abc import Iterator
+from dataclasses import dataclass
 from datetime import UTC, datetime
 
-from shardwright.model.frozen import frozen
 from shardwright.model.option_words import ENVIRONMENT
 from shardwright.model.report import Finding, Severity
 from shardwright.model.wording import count, duration
 from shardwright.spec.model.backup_schedule import BackupSchedule, Period
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class DrillRecord:
     """The last good drill of a cluster, and the failure of a later one.
 
@@ -33,7 +33,7 @@ class DrillRecord:
     failure: str = ""
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class Freshness:
     """What a directory of backups holds for one cluster.
 

@@ -8,10 +8,10 @@ from __future__ import annotations
 
 import json
 from collections.abc import Mapping
+from dataclasses import dataclass
 from typing import Any
 
 from shardwright.backups.freshness import DrillRecord, Freshness
-from shardwright.model.frozen import frozen
 from shardwright.model.report import Finding, Severity
 
 FORMAT = 1
@@ -19,7 +19,7 @@ _MOST_BYTES = 4_000
 """Kubernetes cuts off a termination message of more than 4,096 bytes."""
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class JobResult:
     """How a command has ended.
 

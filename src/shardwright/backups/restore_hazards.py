@@ -7,9 +7,9 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import dataclass
 
 from shardwright.model.backup import ShardSnapshot
-from shardwright.model.frozen import frozen
 from shardwright.model.hazard_kind import HazardKind
 from shardwright.model.plan import Hazard
 from shardwright.model.seat import Seat
@@ -23,7 +23,7 @@ CACHE_MARGIN = 0.1
 snapshot does not keep to the limit."""
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class Room:
     """The memory of one server, in bytes.
 

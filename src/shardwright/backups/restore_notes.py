@@ -9,10 +9,9 @@ from __future__ import annotations
 import json
 import re
 from collections.abc import Iterable, Mapping, Sequence
-from dataclasses import field
+from dataclasses import dataclass, field
 from typing import Any
 
-from shardwright.model.frozen import frozen
 from shardwright.server.function_libraries import RESTORE_NOTES
 from shardwright.server.write_counts import WriteCounts
 
@@ -22,7 +21,7 @@ KEPT = 50
 _FIELDS = re.compile(rb"^-- (\{.*\})$", re.MULTILINE)
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class RestoreNote:
     """One restore.
 
@@ -57,7 +56,7 @@ class RestoreNote:
         return self.chooses_like(other) and self.overwrites >= other.overwrites
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class RestoreNotes:
     """The notes of a deployment, the oldest first. `serial` grows with each change."""
 

@@ -7,15 +7,15 @@ from __future__ import annotations
 
 import json
 from collections.abc import Iterable
+from dataclasses import dataclass
 
 from shardwright.model.backup import BackupSet
-from shardwright.model.frozen import frozen
 from shardwright.server.replies import printable
 
 FORMAT = 1
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class RestoreRecord:
     """A rebuild whose data was proved.
 

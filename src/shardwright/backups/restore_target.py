@@ -3,19 +3,19 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import dataclass
 
 from shardwright.engines.snapshot_formats import readers_of, reads
 from shardwright.engines.version import Version, VersionRange
 from shardwright.errors import PlanError
 from shardwright.model.backup import BackupSet, ShardSnapshot
-from shardwright.model.frozen import frozen
 from shardwright.server.limits import largest_value
 
 SETTINGS = ("databases", "cluster-databases", "proto-max-bulk-len", "client-query-buffer-limit", "rdb-version-check")
 """The settings that decide what a server takes."""
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class RestoreTarget:
     """A server that gets keys.
 

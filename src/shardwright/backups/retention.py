@@ -6,19 +6,19 @@ Those are newer ones that are torn or partial, and the last one before a loss of
 from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
+from dataclasses import dataclass
 from math import ceil
 
 from shardwright.model.backup import BackupSet, ShardSnapshot
 from shardwright.model.backup_owner import Owner
 from shardwright.model.backup_place import Place, cluster_of, time_of
-from shardwright.model.frozen import frozen
 from shardwright.model.option_words import ENVIRONMENT
 from shardwright.model.report import Finding, Severity
 from shardwright.model.slots import SlotSet
 from shardwright.model.wording import count
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class ListedSet:
     """One folder among the backups.
 

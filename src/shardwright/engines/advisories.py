@@ -7,14 +7,14 @@ only the caller can tell whether the version is the whole truth.
 from __future__ import annotations
 
 from collections.abc import Mapping
+from dataclasses import dataclass
 from typing import Any
 
 from shardwright.engines.releases import PRODUCTS, release_data
 from shardwright.engines.version import Version, VersionRange
-from shardwright.model.frozen import frozen
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class Advisory:
     """Security releases of one month: what they mend, and the first version that has them."""
 
@@ -23,7 +23,7 @@ class Advisory:
     fixed: Version
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class Fault:
     """A fault that can cost data: what the engine does, how to avoid it, and where it is described."""
 

@@ -9,14 +9,14 @@ from __future__ import annotations
 
 import json
 from collections.abc import Mapping
+from dataclasses import dataclass
 from functools import cache
 from importlib.resources import files
 
 from shardwright.engines.version import Version, VersionRange
-from shardwright.model.frozen import frozen
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class Directive:
     """One directive of one server version.
 
@@ -46,7 +46,7 @@ class Directive:
     refuses: tuple[tuple[str, str], ...] = ()
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class Table:
     """The directives of one server version. `known` is False if another series stands in for the requested one."""
 

@@ -8,9 +8,8 @@ from __future__ import annotations
 
 import re
 from collections.abc import Collection, Iterable, Mapping
+from dataclasses import dataclass
 from types import MappingProxyType
-
-from shardwright.model.frozen import frozen
 
 IN_PACKAGES = "/usr/lib/redis/modules"
 IN_IMAGES = "/usr/local/lib/redis/modules"
@@ -26,7 +25,7 @@ TIME_SERIES_FOLLOWS_CLUSTER = 81_000
 _IMAGE = re.compile(r"(?:[^@]*/library/|library/|docker\.io/)?redis:(?:latest|(?:[89]|[1-9]\d)(?:[.-][^@]*)?)(?:@.*)?")
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class KnownModule:
     """The name of a module's file, the names that it may have in `MODULE LIST`, and the types of its keys."""
 

@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Mapping
-from dataclasses import field, replace
+from dataclasses import dataclass, field, replace
 from enum import StrEnum
 from types import MappingProxyType
 
@@ -17,7 +17,6 @@ from shardwright.engines.releases import known_series
 from shardwright.engines.systems import Family, names_by_family
 from shardwright.engines.version import Version, VersionRange
 from shardwright.errors import ObservationError, Problem, SpecError
-from shardwright.model.frozen import frozen
 
 USUAL_CLIENTS = 10_000
 """Default of `maxclients` in both engines.
@@ -72,7 +71,7 @@ _SINCE: Mapping[Capability, Mapping[str, tuple[int, int]]] = MappingProxyType(
 )
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class Engine:
     """One engine that a spec can choose.
 

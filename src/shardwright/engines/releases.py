@@ -3,17 +3,17 @@
 from __future__ import annotations
 
 import tomllib
+from dataclasses import dataclass
 from functools import cache
 from importlib.resources import files
 from typing import Any
 
 from shardwright.engines.version import Version
-from shardwright.model.frozen import frozen
 
 PRODUCTS = ("redis", "valkey")
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class Series:
     """A major and minor number, and the RDB format that it writes. `known`: whether our tables have its types."""
 

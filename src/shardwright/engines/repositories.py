@@ -7,12 +7,11 @@ Sources: Redis's installation pages for APT and RPM (redis/docs), Valkey's publi
 from __future__ import annotations
 
 from collections.abc import Mapping
+from dataclasses import dataclass
 from types import MappingProxyType
 
-from shardwright.model.frozen import frozen
 
-
-@frozen
+@dataclass(frozen=True, slots=True)
 class Layout:
     """The part of a maker's site for one package manager. `path` and `key` are relative to the site."""
 
@@ -22,7 +21,7 @@ class Layout:
     suite: str = ""
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class Maker:
     """The site of a maker."""
 

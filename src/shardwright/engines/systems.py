@@ -4,13 +4,13 @@ from __future__ import annotations
 
 import tomllib
 from collections.abc import Mapping
+from dataclasses import dataclass
 from enum import StrEnum
 from functools import cache
 from importlib.resources import files
 from typing import Any
 
 from shardwright.engines.version import Version
-from shardwright.model.frozen import frozen
 
 
 class Family(StrEnum):
@@ -21,7 +21,7 @@ class Family(StrEnum):
     ALPINE = "alpine"
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class Release:
     """A series of an engine that a system has. `source` says where, in words."""
 
@@ -35,7 +35,7 @@ class Release:
         return f"{self.series[0]}.{self.series[1]}"
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class System:
     """One release of a distribution, or of several that are built from the same sources."""
 

@@ -8,15 +8,15 @@ RDB files of older versions, and no rule relies on a server that reads newer one
 from __future__ import annotations
 
 from collections.abc import Callable
+from dataclasses import dataclass
 
 from shardwright.engines.version import Version, VersionRange
 from shardwright.errors import choices
-from shardwright.model.frozen import frozen
 from shardwright.model.hazard_kind import HazardKind
 from shardwright.model.plan import Hazard
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class Blocked:
     """Why a direct upgrade is impossible: a stable code, the reason, and what to do instead."""
 
@@ -25,7 +25,7 @@ class Blocked:
     way: str
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class _Rule:
     """Blocks the change from `product` to `target` if both tests are true for their series (major, minor)."""
 

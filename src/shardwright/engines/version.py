@@ -8,10 +8,9 @@ the same version here; to tell them apart, compare the packages.
 from __future__ import annotations
 
 import re
-from dataclasses import replace
+from dataclasses import dataclass, replace
 
 from shardwright.errors import Problem, SpecError
-from shardwright.model.frozen import frozen
 
 _VERSION = re.compile(r"(?:\d+:)?(\d+)\.(\d+)(?:\.(\d+))?(?:[-~.]?rc\.?(\d+))?(?:[-+~.].*)?")
 _EXACT = re.compile(r"=?=?\s*(\d+\.\d+\.\d+(?:[-~]?rc\d+)?)")
@@ -20,7 +19,7 @@ _BOUND = re.compile(r"(>=|<=|==|>|<)\s*(\d+(?:\.\d+){0,2})")
 _FORMS = 'a series ("8.1" or "8.1.*"), one version ("7.0.15"), bounds (">=7.0,<8"), or "any"'
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class Version:
     """Major, minor and patch number. `candidate` is the number of a release candidate, which sorts before the release.
 
@@ -71,7 +70,7 @@ class Version:
         return f"{self.major}.{self.minor}.{self.patch}{tail}"
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class VersionRange:
     """Versions from `low` up to, but not including, `high`, if that is set. `text` is the range as written."""
 

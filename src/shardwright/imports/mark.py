@@ -10,9 +10,8 @@ import json
 import re
 import shlex
 from collections.abc import Mapping
-from dataclasses import field
+from dataclasses import dataclass, field
 
-from shardwright.model.frozen import frozen
 from shardwright.model.option_words import ENVIRONMENT
 from shardwright.model.report import Finding, Severity
 from shardwright.model.wire import Reply
@@ -34,7 +33,7 @@ PROVED = "cut over"
 _FIELDS = re.compile(rb"^-- (\{.*\})$", re.MULTILINE)
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class ImportMark:
     """An import that has not ended. Everybody who can list functions can read it, so it holds no secrets.
 

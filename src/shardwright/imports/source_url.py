@@ -6,10 +6,10 @@ A URL that is refused is never quoted: it may hold a password.
 from __future__ import annotations
 
 import re
+from dataclasses import dataclass
 
 from shardwright.errors import PlanError
 from shardwright.model.endpoint import host_port
-from shardwright.model.frozen import frozen
 
 PASSWORD_VARIABLE = "SHARDWRIGHT_SOURCE_PASSWORD"  # noqa: S105
 FORM = "redis[s]://[USER@]HOST[:PORT][,HOST[:PORT]...][/PRIMARY-NAME]"
@@ -22,7 +22,7 @@ _LOGIN = re.compile(r"[^/]*:.*@[^/@]+(?:/[^/@]*)?|.*@[^/@]+:\d+(?:/[^/@]*)?|.*[?
 _SERVER_PORT, _SENTINEL_PORT = 6379, 26379
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class SourceUrl:
     """The parts of a URL.
 

@@ -7,18 +7,17 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
-from dataclasses import field
+from dataclasses import dataclass, field
 
 from shardwright.errors import ApplyError
 from shardwright.members.applied_phases import PhaseRecord
 from shardwright.members.phase_words import PhaseWords
-from shardwright.model.frozen import frozen
 from shardwright.model.plan import Phase
 from shardwright.model.progress import PhaseProgress, Progress, reporting
 from shardwright.ports import RequireLock
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class PhaseFrame:
     """The frame for the phases of one run.
 

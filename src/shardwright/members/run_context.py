@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
 from contextlib import contextmanager
-from dataclasses import field
+from dataclasses import dataclass, field
 from typing import TYPE_CHECKING
 
 from shardwright.members.applied_phases import PhaseRecord
@@ -13,7 +13,6 @@ from shardwright.members.phase_words import PhaseWords
 from shardwright.members.replication.key_watch import KeyWatch
 from shardwright.members.security.control.password_rotation import Rotation
 from shardwright.model.drift import Drift
-from shardwright.model.frozen import frozen
 from shardwright.model.plan import Phase, Step, steps_of
 from shardwright.model.progress import Progress, no_progress
 from shardwright.model.report import Finding
@@ -29,7 +28,7 @@ if TYPE_CHECKING:
     from shardwright.members.security.control.tls_change import TlsChange
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class RunContext:
     """The connections, options and helpers of a run.
 

@@ -5,10 +5,8 @@ Holds the names of passwords, never a password or its hash, so values can be com
 
 from __future__ import annotations
 
-from dataclasses import field
+from dataclasses import dataclass, field
 from enum import StrEnum
-
-from shardwright.model.frozen import frozen
 
 DEFAULT = "default"
 """The user of clients that log in without a user name."""
@@ -41,7 +39,7 @@ class Credential(StrEnum):
     NOTHING = "nothing"
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class AuthState:
     """The users of one server, and how the server logs in to its primary.
 

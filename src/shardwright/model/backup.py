@@ -4,18 +4,17 @@ from __future__ import annotations
 
 import sys
 from collections.abc import Mapping
-from dataclasses import field
+from dataclasses import dataclass, field
 from enum import StrEnum
 
 from shardwright.model.backup_owner import Owner
-from shardwright.model.frozen import frozen
 from shardwright.model.seat import Seat
 from shardwright.model.server_modules import ModuleState
 from shardwright.model.slots import ALL_SLOTS, SlotSet
 from shardwright.model.wording import count, size
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class CopyShard:
     """Make a snapshot of a shard on `node` and download it. For `memory` and `databases`, see `ShardSnapshot`."""
 
@@ -31,7 +30,7 @@ class CopyShard:
         return f"copy {self.shard} from {self.node} ({role}; {count(self.keys, 'key')}, {size(self.memory)} in memory)"
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class RestoreShard:
     """Write the keys of one snapshot to the cluster, each to the primary that owns its slot. `size` is in bytes."""
 
@@ -43,7 +42,7 @@ class RestoreShard:
         return f"write {count(self.keys, 'key')} of {self.shard} ({size(self.size)})"
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class LoadFunctions:
     """Load the function libraries of a backup set on a primary."""
 
@@ -54,7 +53,7 @@ class LoadFunctions:
         return f"load the functions {', '.join(self.libraries)} on {self.node}"
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class SaveSnapshot:
     """Make a server save its data to its disk, after a restore, a move or an eviction."""
 
@@ -64,7 +63,7 @@ class SaveSnapshot:
         return f"save a snapshot on {self.node}"
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class RestoredKeys:
     """What became of the keys of a backup.
 
@@ -105,7 +104,7 @@ class SnapshotCheck(StrEnum):
     """Its server has sent it to the end."""
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class SnapshotCounts:
     """What a snapshot has: keys, keys with an expiry, and function libraries."""
 
@@ -114,7 +113,7 @@ class SnapshotCounts:
     functions: int
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class ShardSnapshot:
     """The snapshot of one shard.
 
@@ -160,7 +159,7 @@ class ShardSnapshot:
         return self.counts.expiring if self.counted else sys.maxsize
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class BackupSet:
     """A finished backup.
 

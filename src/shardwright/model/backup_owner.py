@@ -8,13 +8,12 @@ from __future__ import annotations
 import hashlib
 import json
 from collections.abc import Mapping
-from dataclasses import field
+from dataclasses import dataclass, field
 
-from shardwright.model.frozen import frozen
 from shardwright.model.wording import listed
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class Owner:
     """A deployment on hosts or in pods. An empty text is not known, or does not apply.
 

@@ -7,10 +7,10 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterator
+from dataclasses import dataclass
 from pathlib import Path
 
 from shardwright.errors import PlanError
-from shardwright.model.frozen import frozen
 from shardwright.model.masking import hide
 
 PROGRAMS = ("restic", "rclone")
@@ -32,7 +32,7 @@ _LIKE_A_REMOTE = re.compile(
 """A backend of restic, a URL, a login, or a connection string of rclone."""
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class Remote:
     """A repository of restic, a directory of rclone, or one set in them. Its text hides passwords.
 

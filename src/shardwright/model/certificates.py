@@ -3,10 +3,9 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from dataclasses import field
+from dataclasses import dataclass, field
 from hashlib import sha256
 
-from shardwright.model.frozen import frozen
 from shardwright.model.process import seat_name
 from shardwright.model.seat import Seat
 from shardwright.model.secret import Secret
@@ -15,7 +14,7 @@ PODS = "pods"
 """All pods of a cluster share one certificate. This is its key in `Certificates.hosts`."""
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class Leaf:
     """A certificate with its intermediate certificates, and its private key; both as PEM."""
 
@@ -33,7 +32,7 @@ class Leaf:
         return f"{self.certificate.rstrip()}\n{self.key.reveal().rstrip()}\n"
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class Certificates:
     """The certificates and keys of a cluster with TLS.
 

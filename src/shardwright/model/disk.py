@@ -6,12 +6,10 @@ All times are seconds since 1970, by the clock of the machine that runs shardwri
 from __future__ import annotations
 
 from collections.abc import Mapping
-from dataclasses import field
-
-from shardwright.model.frozen import frozen
+from dataclasses import dataclass, field
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class Position:
     """How far one copy of a shard has come. An append-only file has no replication history, so times stand in for it.
 
@@ -42,7 +40,7 @@ class Position:
     blank: bool = False
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class Start:
     """The last start of a server.
 
@@ -57,7 +55,7 @@ class Start:
     allowed: bool = False
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class FailedReplica:
     """A replica that a node of a cluster had marked as failed when that node crashed, while the replica's primary was well.
 
@@ -72,7 +70,7 @@ class FailedReplica:
     noted: float
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class Disk:
     """The data directory of one server.
 

@@ -5,9 +5,8 @@ Each drift says how it is fixed, because that decides when: `LIVE` at any time, 
 
 from __future__ import annotations
 
+from dataclasses import dataclass
 from enum import StrEnum
-
-from shardwright.model.frozen import frozen
 
 
 class Truth(StrEnum):
@@ -36,7 +35,7 @@ class Fix(StrEnum):
     PERSON = "person"
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class Drift:
     """One difference. `subject` is a node, host or shard; `name` is the setting, path or other thing that differs.
 

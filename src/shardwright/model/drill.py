@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
+from dataclasses import dataclass
 from enum import StrEnum
 
-from shardwright.model.frozen import frozen
 from shardwright.model.seat import Seat
 
 
@@ -17,7 +17,7 @@ class DrillKind(StrEnum):
     ZONE = "zone"
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class DrillTarget:
     """What the drill breaks: `name` is the node, host or zone; `shards` are those whose primary is in it."""
 
@@ -31,7 +31,7 @@ class DrillTarget:
         return f"{what} {self.name}"
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class ShardWrites:
     """The results of the writes to one shard.
 
@@ -56,7 +56,7 @@ class ShardWrites:
     window: tuple[float, float] | None = None
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class DrillOutcome:
     """The result of a drill.
 

@@ -3,13 +3,12 @@
 from __future__ import annotations
 
 import re
-
-from shardwright.model.frozen import frozen
+from dataclasses import dataclass
 
 _SOURCE = re.compile(r"([^/]+)/aside/(\d{8}T\d{6}Z\+*)/?")
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class KeptSet:
     """The directory ``aside/TIME`` in the data directory of a server. Users write ``SERVER/aside/TIME``."""
 

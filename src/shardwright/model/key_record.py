@@ -8,9 +8,8 @@ from __future__ import annotations
 
 import json
 from collections.abc import Iterable, Sequence
-from dataclasses import replace
+from dataclasses import dataclass, replace
 
-from shardwright.model.frozen import frozen
 from shardwright.model.slots import SlotSet
 
 FORMAT = 1
@@ -22,7 +21,7 @@ TOLERANCE = 0.1
 """The share by which a count may change before the record is renewed."""
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class KeyCount:
     """The keys in some slots. Without a cluster, these are all slots.
 
@@ -37,7 +36,7 @@ class KeyCount:
     missed: int = 0
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class KeyRecord:
     """The counts of all shards, and when they were `written`, in seconds since 1970."""
 

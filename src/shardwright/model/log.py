@@ -2,14 +2,15 @@
 
 from __future__ import annotations
 
-from shardwright.model.frozen import frozen
+from dataclasses import dataclass
+
 from shardwright.model.seat import Seat
 
 SECOND = 10**9
 """Times of lines are nanoseconds since 1970. A float would lose digits that Kubernetes tells lines apart by."""
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class LogLine:
     """One line. `source` is a server's seat, or a process beside it: ``cache-1:6379/sentinel``."""
 
@@ -20,7 +21,7 @@ class LogLine:
     """Whether it is from the file that `settings` names. Its server then has two logs."""
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class LogQuery:
     """The last `lines` lines from the time `since` on. None and 0 mean no limit."""
 

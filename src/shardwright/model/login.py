@@ -2,12 +2,13 @@
 
 from __future__ import annotations
 
+from dataclasses import dataclass
+
 from shardwright.model.auth_state import DEFAULT
-from shardwright.model.frozen import frozen
 from shardwright.model.secret import Secret
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class Login:
     """A password and its user. With an empty `user`, no user name is sent; a server without a password rejects that."""
 

@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
-from shardwright.model.frozen import frozen
+from dataclasses import dataclass
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class Loss:
     """`adopt` refuses it, unless the user gives `name` to ``--drop``. `remedy` says how to keep it."""
 

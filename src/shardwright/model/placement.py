@@ -2,13 +2,14 @@
 
 from __future__ import annotations
 
+from dataclasses import dataclass
+
 from shardwright.errors import ShardwrightError
 from shardwright.model.deploy_stage import DeployStage
-from shardwright.model.frozen import frozen
 from shardwright.model.seat import Seat
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class PlacedServer:
     """A server and its seat. `shard` is empty for a spare; `role` is ``primary``, ``replica`` or ``spare``."""
 
@@ -17,7 +18,7 @@ class PlacedServer:
     role: str
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class DomainLoss:
     """Whether the deployment survives the loss of any one failure domain at a level: ``host``, ``rack`` or ``zone``."""
 
@@ -26,7 +27,7 @@ class DomainLoss:
     message: str
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class Placement:
     """All servers, shard by shard, and whether the deployment survives the loss of a failure domain."""
 
@@ -34,7 +35,7 @@ class Placement:
     losses: tuple[DomainLoss, ...]
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class HostResources:
     """What a host gives to its servers: the engine's `version`, or empty; and `memory` in bytes, or 0, if unknown."""
 
@@ -42,7 +43,7 @@ class HostResources:
     memory: int
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class NeededPorts:
     """TCP ports that a firewall must open, what they are for, and who must reach them; all in words."""
 
@@ -51,7 +52,7 @@ class NeededPorts:
     sources: str
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class PlaceForecast:
     """What a deploy would do at one place, such as a host.
 

@@ -8,13 +8,12 @@ is sent.
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
-from dataclasses import field
+from dataclasses import dataclass, field
 from enum import StrEnum
 from typing import TYPE_CHECKING, Generic
 
 from shardwright.model.backup import SaveSnapshot
 from shardwright.model.endpoint import NodeId
-from shardwright.model.frozen import frozen
 from shardwright.model.hazard_kind import HazardKind
 from shardwright.model.seat import Seat
 from shardwright.model.security_steps import (
@@ -41,7 +40,7 @@ else:  # Python 3.11 knows no defaults
     AnyStep_co = TypeVar("AnyStep_co", covariant=True)
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class Configure:
     """Change a setting of a running server.
 
@@ -68,7 +67,7 @@ class Configure:
         return " for a while" if self.temporary else " after a new snapshot" if self.after_snapshot else ""
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class SetEpoch:
     """Set the config epoch of a node that knows no other nodes."""
 
@@ -79,7 +78,7 @@ class SetEpoch:
         return f"set config epoch {self.epoch} on {self.node}"
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class RaiseEpoch:
     """Give a node or a Sentinel an epoch above those that silent members can reach by their own elections."""
 
@@ -89,7 +88,7 @@ class RaiseEpoch:
         return f"raise the epoch of {self.node}"
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class AddSlots:
     """Assign slots without an owner to a primary."""
 
@@ -100,7 +99,7 @@ class AddSlots:
         return f"assign {len(self.slots):,} slots ({self.slots}) to {self.node}"
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class RestoreSlots:
     """Replace the keys of a primary without slots by those that a backup has in `slots`."""
 
@@ -111,7 +110,7 @@ class RestoreSlots:
         return f"restore the keys of {len(self.slots):,} slots ({self.slots}) on {self.node}"
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class Meet:
     """Introduce `node` to `peer` with CLUSTER MEET."""
 
@@ -122,7 +121,7 @@ class Meet:
         return f"introduce {self.node} to {self.peer}"
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class Replicate:
     """Make `node` a replica of `primary`. `primary_id` is the primary's node ID; only a cluster needs it."""
 
@@ -134,7 +133,7 @@ class Replicate:
         return f"make {self.node} a replica of {self.primary}"
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class ForceFullResync:
     """Make `node` take a full copy of `primary`, although it could resynchronise partially."""
 
@@ -145,7 +144,7 @@ class ForceFullResync:
         return f"force a full sync from {self.primary} to {self.node}"
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class CopyFunctions:
     """Load function libraries of the primary `source` on `node`, which has no libraries with these names."""
 
@@ -157,7 +156,7 @@ class CopyFunctions:
         return f"copy the functions {', '.join(self.libraries)} from {self.source} to {self.node}"
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class Failover:
     """Promote the replica `node` in place of `primary`, by a manual failover that loses no writes."""
 
@@ -168,7 +167,7 @@ class Failover:
         return f"fail over from {self.primary} to {self.node}"
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class Promote:
     """Make the replica `node` a primary without its former one, which is gone. With `voted`, the primaries elect it."""
 
@@ -179,7 +178,7 @@ class Promote:
         return f"make {self.node} the primary"
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class SetAside:
     """Stop `node`, and move its data files aside, so that it copies another member. `why` is the reason in words."""
 
@@ -190,7 +189,7 @@ class SetAside:
         return f"move the files of {self.node} aside: {self.why}"
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class Lead:
     """Tell the guard of the stopped primary `node` to start it with its own files, without waiting for other members."""
 
@@ -200,7 +199,7 @@ class Lead:
         return f"let {self.node} start as the primary with its own files"
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class Forget:
     """Make `node` forget the node with this ID. With `may_return`, a server may still have that ID."""
 
@@ -212,7 +211,7 @@ class Forget:
         return f"forget {self.id[:8]} on {self.node}"
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class Reset:
     """Delete all data of a node and make it forget its cluster. `keys` is the number of keys that this deletes.
 
@@ -228,7 +227,7 @@ class Reset:
         return f"reset {self.node}{manner}" + (f", deleting {self.keys:,} keys" if self.keys else "")
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class Shutdown:
     """Stop `node`, an emptied server or a released Sentinel. Nothing of ours starts it again while it is leaving."""
 
@@ -238,7 +237,7 @@ class Shutdown:
         return f"stop {self.node}, which holds no data"
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class RewriteAof:
     """Rewrite the append-only file of a node, because it still has keys from before a `Reset` or an eviction."""
 
@@ -248,7 +247,7 @@ class RewriteAof:
         return f"rewrite the append-only file of {self.node}"
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class RefreshTimeSeries:
     """Make the time series module of `node` read the shards of the cluster again."""
 
@@ -258,7 +257,7 @@ class RefreshTimeSeries:
         return f"tell the time series module of {self.node} the shards"
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class Restart:
     """Restart `node` through its service manager. `why` is the reason in words.
 
@@ -400,7 +399,7 @@ class PhaseKind(StrEnum):
     REPAIR = "repair"
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class Phase(Generic[AnyStep_co]):
     """Steps in any order, and the condition that ends the phase. It must hold within `limit` seconds."""
 
@@ -440,7 +439,7 @@ def worded(phases: Iterable[Phase[object]]) -> tuple[str, ...]:
     return tuple(f"{marks[phase.kind]}{step}" for phase in phases for step in phase.steps)
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class Hazard:
     """A reason to ask for consent by name.
 
@@ -464,7 +463,7 @@ class Hazard:
         return f"{self.harm} ({self.way_out})" if self.way_out else self.harm
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class Plan(Generic[AnyStep_co]):
     """Ordered phases, hazards, and a fingerprint: the SHA-256 of the topology and state that the plan is based on."""
 

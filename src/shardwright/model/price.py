@@ -7,11 +7,10 @@ Slots and keys are counted on the live cluster; bytes and times are estimates. W
 from __future__ import annotations
 
 from collections.abc import Iterable
+from dataclasses import dataclass
 
-from shardwright.model.frozen import frozen
 
-
-@frozen
+@dataclass(frozen=True, slots=True)
 class PhasePrice:
     """The price of one phase.
 
@@ -36,7 +35,7 @@ class PhasePrice:
     seconds: float = 0.0
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class Price:
     """The prices of a plan's phases, in order.
 

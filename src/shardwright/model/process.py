@@ -10,16 +10,15 @@ A platform never asks which mode it runs. What differs between modes, the server
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping, Sequence
-from dataclasses import field, replace
+from dataclasses import dataclass, field, replace
 
-from shardwright.model.frozen import frozen
 from shardwright.model.seat import Seat
 
 SERVER = "server"
 """Name of the process that holds the data. Modes address and restart it by the name of its seat."""
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class Home:
     """The paths, ports and addresses that a platform gives to one process, for use in its files.
 
@@ -68,7 +67,7 @@ class Home:
         return self.address if host == self.announce else host
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class ProcessFile:
     """A file that a process can read but not write.
 
@@ -83,7 +82,7 @@ class ProcessFile:
     secret: bool = False
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class Reloads:
     """How a sidecar takes a new script without a restart: the platform runs it with the argument ``reload``.
 
@@ -96,7 +95,7 @@ class Reloads:
     earlier_script: str = ""
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class Watchers:
     """The processes beside the servers that elect their primary: Sentinels.
 
@@ -111,7 +110,7 @@ class Watchers:
     port_offset: int
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class Needs:
     """What the servers need from a platform, beside their files and ports. It is the same on all seats.
 
@@ -131,7 +130,7 @@ class Needs:
     surplus_marked: bool = False
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class Process:
     """One process of a seat.
 

@@ -12,8 +12,6 @@ from dataclasses import dataclass
 from enum import StrEnum
 from typing import Protocol
 
-from shardwright.model.frozen import frozen
-
 
 class Moment(StrEnum):
     """What happened to a phase: it started, it still waits or counts, it succeeded, or it failed."""
@@ -24,7 +22,7 @@ class Moment(StrEnum):
     FAILED = "failed"
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class ProgressEvent:
     """One progress message.
 

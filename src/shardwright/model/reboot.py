@@ -2,9 +2,8 @@
 
 from __future__ import annotations
 
+from dataclasses import dataclass
 from enum import StrEnum
-
-from shardwright.model.frozen import frozen
 
 
 class Turn(StrEnum):
@@ -22,7 +21,7 @@ class Turn(StrEnum):
     DONE = "done"
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class Note:
     """What a host keeps during a run.
 
@@ -39,7 +38,7 @@ class Note:
     age: int = 0
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class BootState:
     """A host at one moment.
 

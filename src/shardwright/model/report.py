@@ -5,12 +5,11 @@ Holds values only; `modes.cluster.verify` makes the findings.
 
 from __future__ import annotations
 
-from dataclasses import replace
+from dataclasses import dataclass, replace
 from enum import StrEnum
 
 from shardwright.errors import indented
 from shardwright.model.drift import Drift
-from shardwright.model.frozen import frozen
 from shardwright.model.option_words import Wording
 from shardwright.model.slots import SLOT_COUNT, SlotSet
 
@@ -24,7 +23,7 @@ class Severity(StrEnum):
     ERROR = "error"
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class Finding:
     """One fact that was checked: stable code, severity, subject (node, shard or host), message, and what to do."""
 
@@ -40,7 +39,7 @@ class Finding:
         return f"{self.message} [{self.code}]" + (f"\n  hint: {indented(self.hint, 2)}" if self.hint else "")
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class MemberRow:
     """One node in a table. `lag` is bytes behind its primary (0 for a primary, None if unknown).
 
@@ -63,7 +62,7 @@ class MemberRow:
     copied: int = 0
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class ShardRow:
     """One shard in a table. `primary` is None if the shard has none."""
 
@@ -73,7 +72,7 @@ class ShardRow:
     replicas: tuple[MemberRow, ...]
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class Report:
     """All findings about one cluster in a stable order, and its shards.
 

@@ -6,9 +6,8 @@ and the CI page must show failures first.
 
 from __future__ import annotations
 
+from dataclasses import dataclass
 from enum import StrEnum
-
-from shardwright.model.frozen import frozen
 
 
 class Command(StrEnum):
@@ -52,7 +51,7 @@ class Verdict(StrEnum):
     DONE = "done"
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class RunRecord:
     """One run, for the report, the ledger and CI. Its texts are masked when it is written.
 

@@ -5,12 +5,11 @@ from __future__ import annotations
 import hashlib
 import json
 from collections.abc import Mapping
+from dataclasses import dataclass
 from typing import Any
 
-from shardwright.model.frozen import frozen
 
-
-@frozen
+@dataclass(frozen=True, slots=True)
 class SavedPlan:
     """A saved plan, with everything that must be unchanged when it is applied.
 

@@ -7,15 +7,14 @@ during a plan (a restarted pod), or its labels change in `cluster.yml`.
 from __future__ import annotations
 
 import re
+from dataclasses import dataclass
 from functools import cache, total_ordering
-
-from shardwright.model.frozen import frozen
 
 _NUMBERS = re.compile(r"([0-9]+)")
 
 
 @total_ordering
-@frozen
+@dataclass(frozen=True, slots=True)
 class Seat:
     """A place where a server may run, with its failure domains. Seats are compared and sorted by name only.
 

@@ -2,11 +2,12 @@
 
 from __future__ import annotations
 
-from shardwright.model.frozen import frozen
+from dataclasses import dataclass
+
 from shardwright.model.seat import Seat
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class AdmitPassword:
     """Make `node` accept `security.password`, and `security.previous` if set, as well as its current passwords."""
 
@@ -16,7 +17,7 @@ class AdmitPassword:
         return f"accept the new password on {self.node}"
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class SetUsers:
     """Give `users` on `node` the passwords and rights that `cluster.yml` lists."""
 
@@ -27,7 +28,7 @@ class SetUsers:
         return f"set {_users(self.users)} on {self.node}"
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class LimitUsers:
     """Remove passwords and rights of `users` on `node` that `cluster.yml` does not list."""
 
@@ -42,7 +43,7 @@ def _users(names: tuple[str, ...]) -> str:
     return f"the user{'s' if len(names) > 1 else ''} {', '.join(names)}"
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class UsePassword:
     """Set the password that `node` logs in to its primary with. `user` is the user name; empty for none."""
 
@@ -53,7 +54,7 @@ class UsePassword:
         return f"replicate with the password on {self.node}" + (f" as user {self.user}" if self.user else "")
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class RetirePassword:
     """Make `node` reject the passwords of `cluster.yml` that are no longer valid.
 
@@ -67,7 +68,7 @@ class RetirePassword:
         return f"refuse {'clients without a password' if self.closing else 'the old password'} on {self.node}"
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class ChangeTls:
     """Change the ports that `node` listens on, or what it encrypts: `what` in words, `settings` as (name, value).
 
@@ -83,7 +84,7 @@ class ChangeTls:
         return f"{self.what} on {self.node}"
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class LoadCertificate:
     """Make `node` reload its certificate and key."""
 

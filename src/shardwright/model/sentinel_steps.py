@@ -2,11 +2,12 @@
 
 from __future__ import annotations
 
-from shardwright.model.frozen import frozen
+from dataclasses import dataclass
+
 from shardwright.model.seat import Seat
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class Monitor:
     """Make the Sentinel `node` monitor `primary`, with the options and password from `cluster.yml`."""
 
@@ -17,7 +18,7 @@ class Monitor:
         return f"let {self.node} watch {self.primary}"
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class ForgetLost:
     """Make the Sentinel `node` forget all replicas and other Sentinels. It finds running ones again within seconds."""
 
@@ -27,7 +28,7 @@ class ForgetLost:
         return f"let {self.node} forget lost replicas and Sentinels"
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class TellPassword:
     """Give the Sentinel `node` its login for servers and other Sentinels."""
 
@@ -37,7 +38,7 @@ class TellPassword:
         return f"let {self.node} log in with the new password"
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class StopMonitoring:
     """Make the Sentinel `node` forget its primary, with all replicas and other Sentinels."""
 
@@ -47,7 +48,7 @@ class StopMonitoring:
         return f"let {self.node} stop watching"
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class Detach:
     """Take the server `node` out of the deployment. It keeps its data, refuses writes, and disconnects its clients."""
 
@@ -57,7 +58,7 @@ class Detach:
         return f"detach {self.node}"
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class EndFailover:
     """End the pause that an interrupted failover has left on the server `node`, and give `users` their usual rules."""
 

@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
-from shardwright.model.frozen import frozen
+from dataclasses import dataclass
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class Module:
     """A module that every server should load.
 
@@ -26,7 +26,7 @@ class Module:
     local: str = ""
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class ModuleState:
     """A module that a server has loaded from a file: one row of `MODULE LIST`."""
 

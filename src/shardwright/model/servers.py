@@ -5,16 +5,16 @@ A platform configures and starts servers. It needs their seats and settings, and
 
 from __future__ import annotations
 
+from dataclasses import dataclass
 from typing import Protocol
 
-from shardwright.model.frozen import frozen
 from shardwright.model.seat import Seat
 
 Settings = tuple[tuple[str, str], ...]
 """Directives and values of a server's configuration."""
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class HostSettings:
     """The settings and defaults that follow from the memory of one host. They take precedence there."""
 

@@ -2,12 +2,13 @@
 
 from __future__ import annotations
 
-from shardwright.model.frozen import frozen
+from dataclasses import dataclass
+
 from shardwright.model.seat import Seat
 from shardwright.model.slots import SlotSet
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class ShardState:
     """One shard of a deployment whose servers agree about their roles.
 

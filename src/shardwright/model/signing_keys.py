@@ -9,9 +9,7 @@ import base64
 import hashlib
 import re
 from collections.abc import Iterator
-from dataclasses import field
-
-from shardwright.model.frozen import frozen
+from dataclasses import dataclass, field
 
 MAX_KEY_BYTES = 64 * 1024
 _PUBLIC_KEY = 6
@@ -21,7 +19,7 @@ _BLOCK = re.compile(rb"-----BEGIN PGP PUBLIC KEY BLOCK-----(.*?)-----END PGP PUB
 _BASE64_LINE = re.compile(rb"[A-Za-z0-9+/]+={0,2}|={1,2}")
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class SigningKeys:
     """The content of a key file: the fingerprint of each primary key, and all packets as base64."""
 

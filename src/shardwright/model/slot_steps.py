@@ -3,14 +3,14 @@
 from __future__ import annotations
 
 from collections.abc import Iterable
+from dataclasses import dataclass
 
 from shardwright.model.endpoint import NodeId
-from shardwright.model.frozen import frozen
 from shardwright.model.seat import Seat
 from shardwright.model.slots import SlotSet
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class NameOwner:
     """Tell a node that imports a slot who owns it. The slot stays open, and no key moves."""
 
@@ -23,7 +23,7 @@ class NameOwner:
         return f"tell {self.node} that {self.owner} owns slot {self.slot}"
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class CloseSlot:
     """Clear the migrating or importing state of a slot whose other node holds none of its keys."""
 
@@ -34,7 +34,7 @@ class CloseSlot:
         return f"close slot {self.slot} on {self.node}"
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class FinishSlot:
     """Finish a slot migration that somebody else began: move the other keys from `node` to `target`, the new owner."""
 
@@ -48,7 +48,7 @@ class FinishSlot:
         return f"finish moving slot {self.slot} from {self.node} to {self.target}"
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class CancelImport:
     """End an atomic import of an earlier run, which `node` would retry for ever. The source keeps its slots."""
 
@@ -60,7 +60,7 @@ class CancelImport:
         return f"cancel the import of slots {self.slots} on {self.node}"
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class MigrateSlots:
     """Move slots with their keys from `node` to `target`, while both serve clients.
 

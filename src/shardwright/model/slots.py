@@ -10,8 +10,6 @@ import binascii
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
 
-from shardwright.model.frozen import frozen
-
 SLOT_COUNT = 16_384
 
 
@@ -37,7 +35,7 @@ class SlotRange:
         return str(self.first) if self.first == self.last else f"{self.first}-{self.last}"
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class SlotSet:
     """Set of hash slots. Build it with `of`, `from_ranges` or `parse`; `mask` is its internal form.
 

@@ -3,17 +3,16 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from dataclasses import field
+from dataclasses import dataclass, field
 
 from shardwright.errors import PlanError
-from shardwright.model.frozen import frozen
 from shardwright.model.hazard_kind import HazardKind
 from shardwright.model.option_words import ENVIRONMENT
 from shardwright.model.plan import Hazard
 from shardwright.model.seat import Seat
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class StartState:
     """How a running server was started, as reported by its host, and what a restart would change.
 

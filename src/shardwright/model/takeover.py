@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
-from shardwright.model.frozen import frozen
+from dataclasses import dataclass
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class OldFiles:
     """Where a server or Sentinel that we did not start keeps its state, as it reports that just before its stop.
 

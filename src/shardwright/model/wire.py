@@ -7,21 +7,21 @@ them; a parser that imports `ports` would break the order of layers.
 from __future__ import annotations
 
 from collections.abc import Sequence
+from dataclasses import dataclass
 
 from shardwright.model.endpoint import host_port
-from shardwright.model.frozen import frozen
 from shardwright.model.seat import Seat
 from shardwright.model.secret import Secret
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class ReplyError:
     """An error reply of the server, such as ``ERR Unknown node``."""
 
     message: str
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class Silence:
     """A server that did not answer usefully. `reason` is a stable code: ``refused``, ``timed-out``, ``unresolved``,
     ``unauthorised``, ``not-a-cluster-node``, ``loading``, ``closed``, ``unreadable``, ``unreachable``, ``protected``,

@@ -5,7 +5,6 @@ from __future__ import annotations
 from collections.abc import Iterable
 from dataclasses import dataclass
 
-from shardwright.model.frozen import frozen
 from shardwright.model.wording import count, roughly, size
 
 ATTEMPTS = 3
@@ -14,7 +13,7 @@ STANDSTILL = 60.0
 """Seconds without progress after which that is shown instead of the time left."""
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class Work:
     """Work whose time grows with the data.
 

@@ -8,9 +8,9 @@ It is small on purpose. Extend it only when a use case needs more.
 from __future__ import annotations
 
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
+from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any, Protocol
 
-from shardwright.model.frozen import frozen
 from shardwright.model.plan import Phase
 from shardwright.server.users import UserLines, Users
 
@@ -74,7 +74,7 @@ class PlanPreview(Protocol):
         """The facts that the plan was made from, as JSON values."""
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class DrillOrder:
     """What a drill breaks, and how.
 

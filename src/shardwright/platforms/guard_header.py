@@ -8,16 +8,16 @@ from __future__ import annotations
 
 import re
 from collections.abc import Mapping
+from dataclasses import dataclass
 
 from shardwright.errors import PlanError
-from shardwright.model.frozen import frozen
 
 NEWER = "guard-newer"
 _VERSION = re.compile(r"^# version: (\d+(?:\.\d+)*)", re.MULTILINE)
 _VALUE = re.compile(r"^([a-z_]+)=(.*?)(?: # .*)?$", re.MULTILINE)
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class NewerGuard:
     """A deployed guard of a later version. `outdated` names its values that differ from those that we would write."""
 

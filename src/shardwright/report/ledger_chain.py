@@ -8,10 +8,10 @@ is writing it now.
 from __future__ import annotations
 
 import json
+from dataclasses import dataclass
 from pathlib import Path
 
 from shardwright.errors import ApplyError, ObservationError
-from shardwright.model.frozen import frozen
 from shardwright.model.wording import count
 from shardwright.report.ledger import FIRST, digest
 
@@ -20,7 +20,7 @@ LISTED = 10
 _QUOTED = 60
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class Verified:
     """A valid ledger: number of runs, and bytes of an unfinished last line (0 if there is none)."""
 

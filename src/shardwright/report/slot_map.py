@@ -6,7 +6,8 @@ show 40 slots, and a slot without an owner would be invisible. In the square, a 
 
 from __future__ import annotations
 
-from shardwright.model.frozen import frozen
+from dataclasses import dataclass
+
 from shardwright.model.report import Report
 from shardwright.model.slots import SLOT_COUNT, SlotRange, SlotSet
 from shardwright.report.text import unowned
@@ -19,7 +20,7 @@ _RINGED = 8
 _MOST_RINGS = 64
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class Region:
     """The slots of one shard.
 
@@ -38,7 +39,7 @@ class Region:
     label_y: float | None
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class Ring:
     """A circle around a few slots that are easily overlooked."""
 
@@ -47,7 +48,7 @@ class Ring:
     radius: float
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class SlotMap:
     """All parts of the picture.
 

@@ -7,11 +7,10 @@ from __future__ import annotations
 
 import hashlib
 from collections.abc import Iterable, Mapping, Sequence
-from dataclasses import field
+from dataclasses import dataclass, field
 
 from shardwright.engines.acl_roles import grants, is_selector, split_rules
 from shardwright.model.auth_state import DEFAULT, STRANGER
-from shardwright.model.frozen import frozen
 from shardwright.model.secret import Secret
 from shardwright.model.wire import Command, Reply
 from shardwright.server.greeting_ban import is_banned, without_ban
@@ -29,7 +28,7 @@ _FAILOVER = {"info", "multi", "slaveof", "config|rewrite", "client|kill", "exec"
 """A Sentinel reads roles with INFO, and changes them with the others, in one transaction. It never sends REPLICAOF."""
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class User:
     """One line of ACL LIST.
 
@@ -70,7 +69,7 @@ class User:
         return commands <= frozenset().union(*(grants(rules)[1] for rules in (self.rules, *selectors)))
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class Accounts:
     """The users of one server by name, and how this server logs in to its primary.
 

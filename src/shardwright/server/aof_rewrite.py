@@ -3,12 +3,12 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
+from dataclasses import dataclass
 
-from shardwright.model.frozen import frozen
 from shardwright.server.replies import number
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class AofRewrite:
     """A rewrite that runs, or is scheduled.
 

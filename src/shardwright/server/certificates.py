@@ -7,6 +7,7 @@ don't.
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
+from dataclasses import dataclass
 from datetime import UTC, datetime, timedelta
 from ipaddress import ip_address
 from itertools import islice
@@ -20,7 +21,6 @@ from cryptography.hazmat.primitives.kdf.hkdf import HKDF
 from cryptography.x509.oid import ExtendedKeyUsageOID, NameOID
 
 from shardwright.model.certificates import Leaf
-from shardwright.model.frozen import frozen
 from shardwright.model.secret import Secret
 from shardwright.server.pem import private_part, public_part
 
@@ -38,7 +38,7 @@ BOTH = (ExtendedKeyUsageOID.SERVER_AUTH, ExtendedKeyUsageOID.CLIENT_AUTH)
 Chain = Sequence[x509.Certificate]
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class Fault:
     """What is wrong with a certificate: a code, what was found, what was wanted, and what to do.
 

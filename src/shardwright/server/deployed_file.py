@@ -7,11 +7,10 @@ Only the server's own file tells which.
 from __future__ import annotations
 
 from collections.abc import Mapping
-from dataclasses import replace
+from dataclasses import dataclass, replace
 
 from shardwright.engines.quoting import split
 from shardwright.model.auth_state import DEFAULT
-from shardwright.model.frozen import frozen
 from shardwright.server.accounts import User, users_of
 from shardwright.server.config_lines import values_of
 from shardwright.server.running_settings import SECRETS
@@ -20,7 +19,7 @@ _UNLIMITED = f"user {DEFAULT} on ~* &* +@all".encode()
 """What a file without a line for this user means."""
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class DeployedFile:
     """Values by directive, and users by name. `users` is None if they are unknown."""
 

@@ -8,10 +8,9 @@ from __future__ import annotations
 import math
 from collections import defaultdict
 from collections.abc import Iterable, Iterator, Mapping, Sequence
-from dataclasses import replace
+from dataclasses import dataclass, replace
 
 from shardwright.model.disk import Disk, FailedReplica, Position, Start
-from shardwright.model.frozen import frozen
 from shardwright.server.replies import printable
 
 _END_OF_SNAPSHOT = "255"
@@ -21,7 +20,7 @@ _Facts = Mapping[str, Sequence[str]]
 """The words of each line of `data_facts`, by its first word."""
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class _HostClock:
     """How many seconds the clock of a host is ahead of ours, the possible error of that, and its time now."""
 

@@ -3,11 +3,11 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
+from dataclasses import dataclass
 from enum import StrEnum
 
 from shardwright.engines import Version
 from shardwright.errors import SpecError
-from shardwright.model.frozen import frozen
 from shardwright.model.report import Finding, MemberRow, Report, Severity
 from shardwright.model.seat import Seat
 from shardwright.model.wording import size
@@ -33,7 +33,7 @@ class Limit(StrEnum):
     """With ``vm.overcommit_memory=2``, the kernel refuses a fork unless all of the server's memory fits a second time."""
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class MemoryRoom:
     """One limit: its `total` bytes, and how many of them are `free` or only hold cached files."""
 
@@ -47,7 +47,7 @@ class MemoryRoom:
         return int(self.free * FORK_SHARE) if self.limit is Limit.COMMIT else self.free
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class Fork:
     """The fork with which a server makes a snapshot or a full copy.
 

@@ -3,16 +3,15 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from dataclasses import field
+from dataclasses import dataclass, field
 
 from shardwright.model.drift import Drift, Truth
-from shardwright.model.frozen import frozen
 from shardwright.model.seat import Seat
 from shardwright.model.start_state import StartState
 from shardwright.server.config_lines import ConfigFile
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class HostDrift:
     """Differences on the hosts, and data that a mode needs to judge its servers.
 

@@ -7,9 +7,8 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterable, Mapping, Sequence
-from dataclasses import field, replace
+from dataclasses import dataclass, field, replace
 
-from shardwright.model.frozen import frozen
 from shardwright.server.aof_rewrite import AofRewrite
 from shardwright.server.save_child import SaveChild
 
@@ -30,7 +29,7 @@ _KEPT_WHILE_IDLE = frozenset("SMbPO")
 """Flags of connections that `timeout` does not close: replicas, primaries, blocked clients, subscribers, monitors."""
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class ServerLoad:
     """The load of one server.
 

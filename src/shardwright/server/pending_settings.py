@@ -12,13 +12,13 @@ from __future__ import annotations
 
 import math
 from collections.abc import Collection, Mapping, Sequence
+from dataclasses import dataclass
 
 from shardwright.engines import Engine, Table, Version, VersionRange, check_setting, owner, tables_in
 from shardwright.engines.harmful_directives import Effect, effect_of
 from shardwright.engines.reserved_directives import PER_SERVER
 from shardwright.engines.settings import UNCHECKED
 from shardwright.engines.values import bytes_of
-from shardwright.model.frozen import frozen
 from shardwright.model.seat import Seat
 from shardwright.model.wire import Command
 from shardwright.server.appendonly import SWITCHING
@@ -42,7 +42,7 @@ _SWITCHES = ("appendonly", "loadmodule", "port", "tls-port", "tls-auth-clients",
 """Changes of these need a check, too, but the files must have them before the servers."""
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class BusSwitch:
     """The new `value` of `BUS_ENCRYPTION`, and the commands that bring each server there from its old file."""
 
@@ -50,7 +50,7 @@ class BusSwitch:
     commands: Mapping[Seat, Sequence[Command]]
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class FileChange:
     """The change of one server's configuration file.
 

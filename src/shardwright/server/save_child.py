@@ -6,8 +6,8 @@ A server has one child at a time. While that hangs, it saves nothing, and no rep
 from __future__ import annotations
 
 from collections.abc import Mapping
+from dataclasses import dataclass
 
-from shardwright.model.frozen import frozen
 from shardwright.model.wording import duration
 from shardwright.server.replies import number
 
@@ -17,7 +17,7 @@ _SLOWEST = 10 << 20
 _LEAST_PATIENCE = 60.0
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class SaveChild:
     """A child that runs.
 

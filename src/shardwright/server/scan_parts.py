@@ -7,13 +7,12 @@ check that each cursor `is_in_order`.
 
 from __future__ import annotations
 
-from dataclasses import replace
+from dataclasses import dataclass, replace
 
-from shardwright.model.frozen import frozen
 from shardwright.model.slots import SLOT_COUNT, SlotSet
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class ScanPart:
     """A scan that goes on at `cursor`, and ends before position `end` of 16,384. By default, a whole scan."""
 

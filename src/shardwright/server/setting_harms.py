@@ -9,13 +9,12 @@ from __future__ import annotations
 
 from collections import defaultdict
 from collections.abc import Callable, Iterator, Mapping
-from dataclasses import replace
+from dataclasses import dataclass, replace
 from types import MappingProxyType
 
 from shardwright.engines import Table
 from shardwright.engines.harmful_directives import Effect, effect_of
 from shardwright.engines.values import bytes_of
-from shardwright.model.frozen import frozen
 from shardwright.model.hazard_kind import HazardKind
 from shardwright.model.wording import duration, size
 from shardwright.server.limits import client_memory_limit, evictable_keys, replicas_to_write
@@ -32,7 +31,7 @@ _FSYNC = {"always": 0.0, "everysec": 2.0, "no": 30.0}
 With no, Linux writes them after up to 30 s."""
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class Harm:
     """A harm that settings do on one server.
 

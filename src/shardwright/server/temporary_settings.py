@@ -6,9 +6,9 @@ engine's default. The guard's holds are not here, because no run may undo them e
 
 from __future__ import annotations
 
+from dataclasses import dataclass
 from enum import Enum, auto
 
-from shardwright.model.frozen import frozen
 from shardwright.model.plan import Configure
 from shardwright.model.seat import Seat
 from shardwright.model.wire import Command
@@ -28,7 +28,7 @@ class Undo(Enum):
     SAME_VERB = auto()
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class TemporarySetting:
     """One row.
 

@@ -6,8 +6,8 @@ Statistics name no keys. So they can prove that nothing was changed, but not whi
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
+from dataclasses import dataclass
 
-from shardwright.model.frozen import frozen
 from shardwright.server.command_calls import calls_in
 from shardwright.server.replies import number
 
@@ -24,7 +24,7 @@ _ONLY_ADDING = frozenset(
 """Commands that write, but never remove a key. All others may, such as the LPOP of a last element."""
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class WriteCounts:
     """Counts since the server's start, without the test keys of proofs and the commands that a restore copies with.
 

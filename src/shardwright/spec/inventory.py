@@ -10,11 +10,10 @@ import ipaddress
 import os
 import re
 from collections.abc import Iterable, Mapping
-from dataclasses import field
+from dataclasses import dataclass, field
 from enum import StrEnum
 from typing import Any
 
-from shardwright.model.frozen import frozen
 from shardwright.model.secret import Secret
 
 LOCAL = "@local"
@@ -77,7 +76,7 @@ def variable_names(tool: Tool) -> tuple[str, ...]:
     return tuple(name for names in VARIABLES[tool].values() for name in names)
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class InventoryHost:
     """A host as its inventory has it: its name there, its groups with their parents, and its variables (data)."""
 
@@ -103,7 +102,7 @@ class InventoryHost:
         return {name: str(v).lower() if isinstance(v, bool) else str(v) for name, v in values if v is not None}
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class Inventory:
     """All hosts of an inventory.
 

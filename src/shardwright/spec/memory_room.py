@@ -4,8 +4,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterable
-
-from shardwright.model.frozen import frozen
+from dataclasses import dataclass
 
 _TOLERANCE = 0.005
 """A host's memory varies a little with each boot and kernel. A limit that is this close to its share stays as it is."""
@@ -13,7 +12,7 @@ _MOST_WITH_SAVES, _MOST = 65, 85
 """Percent. While a server saves, changed memory pages are copied; buffers need memory, too."""
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class HostMemory:
     """The `total` memory of a host, and the `maxmemory` that a share gives each of its servers. In bytes."""
 

@@ -11,14 +11,13 @@ from __future__ import annotations
 
 from collections import defaultdict
 from collections.abc import Collection, Iterable, Iterator, Sequence
-from dataclasses import replace
+from dataclasses import dataclass, replace
 from ipaddress import ip_address
 
 from shardwright.app.environment import topology_of
 from shardwright.engines import Version
 from shardwright.errors import merged
 from shardwright.members.settings.adopt_settings import AdoptedSettings, adopted_settings
-from shardwright.model.frozen import frozen
 from shardwright.model.loss import Loss
 from shardwright.model.option_words import ENVIRONMENT
 from shardwright.model.report import Finding, Severity
@@ -36,7 +35,7 @@ from shardwright.server.running_settings import ServerFacts
 from shardwright.spec.model import ClusterSpec, Domain, EngineChoice, HostSpec, Product, Security
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class AdoptedSpec:
     """The spec; findings for the user, the most severe first; and what the spec can't express."""
 

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Collection, Mapping
-from dataclasses import replace
+from dataclasses import dataclass, replace
 from pathlib import Path
 
 from shardwright.adapters.bounded_stream import Connect
@@ -25,7 +25,6 @@ from shardwright.app.request import Request
 from shardwright.app.session import Session
 from shardwright.errors import Problem, SpecError
 from shardwright.model.auth_state import DEFAULT
-from shardwright.model.frozen import frozen
 from shardwright.model.login import Login
 from shardwright.model.option_words import for_environment
 from shardwright.model.plan import Plan
@@ -46,7 +45,7 @@ from shardwright.spec.writing.scaffold import refuse_existing
 _POD = re.compile(r"([^.]*)\.(svc|pod)(\.|$)")
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class PasswordSource:
     """Where the password is: in an environment variable or in a file. With neither, there is no password."""
 
@@ -83,7 +82,7 @@ class PasswordSource:
         return Access(Login(password, self.user) if password else None, source, earlier_passwords(home))
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class AdoptResult:
     """The files that were written, cluster.yml first; the spec with its findings; what the first apply would do."""
 

@@ -7,11 +7,10 @@ from __future__ import annotations
 
 import re
 from collections.abc import Collection, Iterable, Mapping, Sequence
-from dataclasses import field
+from dataclasses import dataclass, field
 
 from shardwright.errors import ObservationError, PlanError
 from shardwright.model.auth_state import identity_in
-from shardwright.model.frozen import frozen
 from shardwright.model.seat import Seat
 from shardwright.model.wire import Command, Reply, ReplyError, Silence
 from shardwright.model.wording import listed
@@ -36,7 +35,7 @@ _LOCAL_ADDRESS = re.compile(r"(?m)^id=\d+ addr=\S+ laddr=\[?([^/\s]\S*?)\]?:([1-
 _SAME_MACHINE = re.compile(r" addr=(?:127\.|(\S+):\d+ laddr=\1:\d+ )")
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class ServerDetails:
     """What one server reports.
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 from contextlib import closing
-from dataclasses import field
+from dataclasses import dataclass, field
 
 from shardwright.adapters.bounded_stream import Connect
 from shardwright.adapters.clock import RealClock
@@ -16,7 +16,6 @@ from shardwright.app.adopt.sentinels import not_single, sentinel_spec
 from shardwright.members.replication.observed_server import ObservedServer
 from shardwright.model.auth_state import DEFAULT
 from shardwright.model.endpoint import Endpoint
-from shardwright.model.frozen import frozen
 from shardwright.model.login import Login
 from shardwright.model.seat import Seat
 from shardwright.model.wire import Command, Silence
@@ -27,7 +26,7 @@ from shardwright.ports import Answer
 from shardwright.server.accounts import User
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class Found:
     """The spec for the layout and the settings, and what the servers and Sentinels report beyond these."""
 

@@ -7,11 +7,11 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterator, Mapping
+from dataclasses import dataclass
 
 from shardwright.app.adopt.details import Details
 from shardwright.engines.known_modules import BUILT_IN
 from shardwright.members.replication.observed_server import ObservedServer
-from shardwright.model.frozen import frozen
 from shardwright.model.loss import Loss
 from shardwright.model.seat import Seat
 from shardwright.model.server_modules import Module, ModuleState
@@ -23,7 +23,7 @@ _PREFIXES = {"bf": ("bf-", "cf-"), "timeseries": ("ts-",)}
 _SECRET = re.compile(r"passw|passphrase|secret|credential", re.IGNORECASE)
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class AdoptedModules:
     """The entries, what they can't express, and the names of all settings that belong to a module."""
 

@@ -11,13 +11,12 @@ import shlex
 import socket
 from collections.abc import Iterator
 from contextlib import closing, contextmanager
-from dataclasses import replace
+from dataclasses import dataclass, replace
 from ipaddress import ip_address
 
 from shardwright.app.adopt.details import Details
 from shardwright.errors import ObservationError, Problem, SpecError
 from shardwright.model.endpoint import Endpoint
-from shardwright.model.frozen import frozen
 from shardwright.model.seat import Seat
 from shardwright.platforms.hosts.control.host_shell import HostShell
 from shardwright.platforms.hosts.control.ssh_connections import SshConnections
@@ -31,7 +30,7 @@ _OWNER = re.compile(r"owner (\S+:\S+)")
 _MODE = re.compile(r"mode ([0-7]{1,3})")
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class SshLogin:
     """The options of the command line: ``[USER@]HOST[:PORT]``, and the files for that login."""
 
@@ -41,7 +40,7 @@ class SshLogin:
     config: str | None = None
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class Route:
     """The machine from which connections start. `target` is what the user calls it; empty for this machine."""
 

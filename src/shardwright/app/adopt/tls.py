@@ -9,7 +9,7 @@ from __future__ import annotations
 import socket
 import ssl
 from collections.abc import Iterator, Mapping
-from dataclasses import field, replace
+from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import cast
 
@@ -18,7 +18,6 @@ from shardwright.adapters.tls_stream import TlsStream
 from shardwright.app.adopt.details import Details
 from shardwright.errors import PlanError, Problem, SpecError
 from shardwright.model.endpoint import Endpoint
-from shardwright.model.frozen import frozen
 from shardwright.model.loss import Loss
 from shardwright.model.report import Finding, Severity
 from shardwright.model.seat import Seat
@@ -33,7 +32,7 @@ CERTIFICATES = "certs"
 """The directory of the hosts' certificates and keys, beside cluster.yml."""
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class TlsFiles:
     """The CA to trust, and a certificate and key to log in with, as redis-cli takes them."""
 
@@ -81,7 +80,7 @@ class TlsClient:
         return cast(socket.socket, stream)
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class AdoptedTls:
     """The spec with its TLS, certificates to write by their paths, and the keys to copy as (from, to)."""
 

@@ -17,7 +17,6 @@ from shardwright.app.adopt.losses import left_out
 from shardwright.engines.acl_roles import Role, acl_rules, grants, is_selector, split_rules
 from shardwright.errors import PlanError
 from shardwright.model.auth_state import DEFAULT, OPERATOR, REPLICA
-from shardwright.model.frozen import frozen
 from shardwright.model.login import Login
 from shardwright.model.loss import Loss
 from shardwright.model.report import Finding, Severity
@@ -65,7 +64,7 @@ class AdoptedUsers:
         return {"file": f"{SECRETS}/{name}"}
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class Access:
     """The login that `adopt` was given, and its `source` as a field has it. `earlier`: the files of an earlier run."""
 

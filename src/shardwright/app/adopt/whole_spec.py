@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Iterator, Mapping
-from dataclasses import field, replace
+from dataclasses import dataclass, field, replace
 from ipaddress import ip_address
 
 from shardwright.app.adopt.adopted_spec import AdoptedSpec, gravest_first, open_finding
@@ -15,14 +15,13 @@ from shardwright.app.adopt.modules import adopted_modules
 from shardwright.app.adopt.tls import AdoptedTls, TlsClient, adopted_tls, without_tls
 from shardwright.app.adopt.users import Access, AdoptedUsers, adopted_users
 from shardwright.model.auth_state import DEFAULT
-from shardwright.model.frozen import frozen
 from shardwright.model.loss import Loss
 from shardwright.model.report import Finding
 from shardwright.model.secret import Secret
 from shardwright.spec.model import ClusterSpec, Mode
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class WholeSpec:
     """All that `adopt` writes.
 

@@ -25,14 +25,13 @@ from shardwright.errors import PlanError, ShardwrightError
 from shardwright.members.run_context import RunContext
 from shardwright.model.backup import BackupSet, CopyShard, SnapshotCheck
 from shardwright.model.backup_place import Place, Remote, read_remote
-from shardwright.model.frozen import frozen
 from shardwright.model.plan import Phase, Plan
 from shardwright.model.progress import PhaseProgress
 
 _SNAPSHOTS = "copy the shards"
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class Upload:
     """Move the set from this machine to its place."""
 

@@ -6,7 +6,7 @@ A message is still useful without it. So a place that is missing, unreadable or 
 from __future__ import annotations
 
 import shlex
-from dataclasses import field
+from dataclasses import dataclass, field
 
 from shardwright.backups.control.store import Store, read_within
 from shardwright.backups.ownership import likely_own
@@ -15,14 +15,13 @@ from shardwright.errors import ShardwrightError
 from shardwright.model.backup import BackupSet
 from shardwright.model.backup_owner import Owner
 from shardwright.model.backup_place import Place
-from shardwright.model.frozen import frozen
 from shardwright.model.key_record import KeyCount
 from shardwright.model.slots import ALL_SLOTS, SlotSet
 
 SECONDS = 10.0
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class BackupWithData:
     """A complete backup that has keys.
 

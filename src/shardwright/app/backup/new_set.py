@@ -44,7 +44,6 @@ from shardwright.imports.mark import READ_MARK, mark_in
 from shardwright.members.run_context import RunContext
 from shardwright.model.backup import BackupSet, CopyShard, ShardSnapshot, SnapshotCheck
 from shardwright.model.backup_place import PARTIAL, TIME_FORMAT, Place, Remote
-from shardwright.model.frozen import frozen
 from shardwright.model.option_words import ENVIRONMENT, STATUS_LINE
 from shardwright.model.progress import reporting
 from shardwright.model.report import Finding, Severity
@@ -60,7 +59,7 @@ TRIES = 2
 SETTLE_SECONDS, PAUSE = 60.0, 0.5
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class Sources:
     """The shards as a backup has found them, with the step that copies each.
 

@@ -8,6 +8,7 @@ from __future__ import annotations
 import re
 import shlex
 from collections.abc import Sequence
+from dataclasses import dataclass
 from pathlib import Path, PurePosixPath
 
 from shardwright.app.hosts.hosts_over_ssh import open_connections
@@ -20,14 +21,13 @@ from shardwright.members.replication.control.bandwidth import BandwidthLimit
 from shardwright.members.run_context import RunContext
 from shardwright.model.backup import BackupSet
 from shardwright.model.backup_place import read_remote, secrets_in
-from shardwright.model.frozen import frozen
 from shardwright.platforms.hosts.control.send_set import archive, send_set
 from shardwright.spec.model import ClusterSpec, HostSpec
 
 _CONNECTION_STRING = re.compile(r"rclone::?[^:]*,")
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class Destination:
     """Where a copy goes.
 
@@ -46,7 +46,7 @@ class Destination:
         return f"{what} on {self.host.name}" if self.host else what
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class Retention:
     """Which sets stay in a directory of a host: the newest `count` (None: all), and those with the `spared` names.
 

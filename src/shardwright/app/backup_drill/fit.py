@@ -7,7 +7,7 @@ is taken to be the one that made the backup, if `cluster.yml` allows that.
 from __future__ import annotations
 
 from collections.abc import Sequence
-from dataclasses import replace
+from dataclasses import dataclass, replace
 
 from shardwright.app.data_safety.unfinished_restore import closed
 from shardwright.app.restore.keys import require_room
@@ -21,12 +21,11 @@ from shardwright.backups.restore_target import RestoreTarget
 from shardwright.engines import Version, VersionRange
 from shardwright.errors import PlanError
 from shardwright.model.backup import BackupSet, ShardSnapshot
-from shardwright.model.frozen import frozen
 from shardwright.model.report import Finding, Severity
 from shardwright.ports import Transport
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class RebuildForecast:
     """How a rebuild would get the data to `targets`. `obstacle`: why it would copy keys; empty for a seed boot."""
 

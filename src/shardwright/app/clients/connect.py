@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import os
 from collections.abc import Iterable, Mapping
-from dataclasses import replace
+from dataclasses import dataclass, replace
 from typing import Literal, NotRequired, Protocol, TypedDict, runtime_checkable
 from urllib.parse import quote
 
@@ -13,7 +13,6 @@ from shardwright.engines import Role
 from shardwright.errors import PlanError
 from shardwright.model.auth_state import DEFAULT
 from shardwright.model.endpoint import Endpoint, host_port
-from shardwright.model.frozen import frozen
 from shardwright.model.process import beside
 from shardwright.model.seat import Seat
 from shardwright.model.secret import Secret
@@ -74,7 +73,7 @@ class OuterPlaces(Protocol):
     outer: Mapping[str, OuterAddress]
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class ClientEndpoint:
     """Where clients reach one server, on one of its ports."""
 

@@ -29,7 +29,6 @@ from shardwright.members.replication.recovery_plan import SHARD_DOWN, plan_recov
 from shardwright.members.replication.survey import ShardSurvey
 from shardwright.model.consent import asks_for, missing_consent
 from shardwright.model.disk import Disk
-from shardwright.model.frozen import frozen
 from shardwright.model.hazard_kind import HazardKind
 from shardwright.model.plan import Plan
 from shardwright.model.seat import Seat
@@ -44,7 +43,7 @@ _NOT_STARTED = frozenset({"data-damaged", "primary-not-replaced", "shard-silent"
 """Errors of a start that a consent may end."""
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class Rescued:
     """The obstacle with what a rescue has done and offers, and whether the run may try again instead of raising it."""
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Collection
+from dataclasses import dataclass
 from datetime import datetime
 from pathlib import Path
 from typing import TYPE_CHECKING
@@ -11,7 +12,6 @@ from shardwright.app.environment import Environment
 from shardwright.app.session import Session
 from shardwright.errors import ShardwrightError, choices
 from shardwright.model.consent import ConsentError
-from shardwright.model.frozen import frozen
 from shardwright.model.hazard_kind import HazardKind
 from shardwright.model.option_words import ENVIRONMENT
 from shardwright.model.slots import ALL_SLOTS, SlotSet
@@ -22,7 +22,7 @@ if TYPE_CHECKING:
     from shardwright.app.backup.last_with_data import BackupWithData
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class RestoreHints:
     """The hints of one run. `reports` is its directory of reports; `allowed` are its consents."""
 

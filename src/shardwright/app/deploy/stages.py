@@ -36,7 +36,6 @@ from shardwright.members.security.control.password_rotation import Rotation
 from shardwright.members.settings.control.module_data import drop_module_commands
 from shardwright.model.consent import asks_for, missing_consent
 from shardwright.model.deploy_stage import DeployStage
-from shardwright.model.frozen import frozen
 from shardwright.model.hazard_kind import HazardKind
 from shardwright.model.option_words import ENVIRONMENT
 from shardwright.model.plan import Configure, Phase, Restart
@@ -82,7 +81,7 @@ def end_without_hosts(session: Session, error: ShardwrightError) -> None:
     raise recovery.rescue(error, before_change=session.take_lock).error
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class _Stage:
     """What a run does, and what a preview does in its place. Both raise the stage's refusals."""
 

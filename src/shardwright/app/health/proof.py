@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
 from contextlib import suppress
-from dataclasses import replace
+from dataclasses import dataclass, replace
 from pathlib import Path
 
 from shardwright.app.data_safety.files_aside import report_files_aside
@@ -15,13 +15,12 @@ from shardwright.app.health.slow_or_full import with_causes, with_full_servers_e
 from shardwright.app.health.unfinished_runs import with_unfinished_run_first
 from shardwright.app.session import Session
 from shardwright.app.site import ExposesServers
-from shardwright.model.frozen import frozen
 from shardwright.model.report import Finding, Report, Severity
 from shardwright.model.seat import Seat
 from shardwright.modes.mode import RunResult
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class _Proof:
     """A `RunResult` whose report also has the findings of the platform."""
 

@@ -8,7 +8,7 @@ stopped server: to log in there, we would have to fetch a retired secret from th
 from __future__ import annotations
 
 from collections.abc import Collection, Sequence
-from dataclasses import replace
+from dataclasses import dataclass, replace
 
 from shardwright.app.hosts.run_hosts import RunHosts
 from shardwright.app.session import Session
@@ -16,7 +16,6 @@ from shardwright.errors import ApplyError
 from shardwright.members.security.behind import missed_retirements, with_older_logins
 from shardwright.members.security.password_phases import LIMIT
 from shardwright.model.deploy_stage import DeployStage
-from shardwright.model.frozen import frozen
 from shardwright.model.login import Login
 from shardwright.model.placement import PlaceForecast
 from shardwright.model.plan import Phase, Until
@@ -31,7 +30,7 @@ from shardwright.platforms.hosts.state.running_instances import is_running
 from shardwright.server.logins import listed_users
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class Retirement:
     """What removes the passwords that a member should have lost while it was down."""
 

@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 from collections.abc import Collection, Iterator, Sequence
+from dataclasses import dataclass
 
 from shardwright.app.hosts.run_hosts import RunHosts, Wanted
 from shardwright.errors import ApplyError, PlanError
-from shardwright.model.frozen import frozen
 from shardwright.model.option_words import ENVIRONMENT
 from shardwright.model.process import seat_name
 from shardwright.model.progress import PhaseProgress
@@ -27,7 +27,7 @@ from shardwright.platforms.hosts.state.unnamed_servers import unnamed_warning
 from shardwright.platforms.hosts.state.unseen_parts import unseen_error
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class _Ending:
     """How a server has ended: as ``replica``, ``primary`` or ``crashed`` primary; and whether it has no data files."""
 
@@ -35,7 +35,7 @@ class _Ending:
     empty: bool
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class HostPower:
     """See `Power`. The site must have looked at its hosts."""
 

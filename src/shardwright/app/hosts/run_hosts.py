@@ -9,7 +9,6 @@ from shardwright.app.hosts.configure_host import apply_changes
 from shardwright.app.job import HostStep
 from shardwright.app.session import Session
 from shardwright.errors import ShardwrightError, merged
-from shardwright.model.frozen import frozen
 from shardwright.model.plan import Phase
 from shardwright.model.progress import PhaseProgress, reporting
 from shardwright.model.wording import count, listed
@@ -22,7 +21,7 @@ Wanted = Callable[[HostInspection], Sequence[Change]]
 """Decides the changes on one host."""
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class HostChange(HostStep):
     """A `Change` as a step of a plan."""
 

@@ -7,12 +7,12 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import closing
+from dataclasses import dataclass
 
 from shardwright.app.session import Session
 from shardwright.engines.acl_roles import allowed, grants
 from shardwright.members.security.control.password_rotation import TIMEOUT, Rotation
 from shardwright.model.auth_state import DEFAULT, STRANGER
-from shardwright.model.frozen import frozen
 from shardwright.model.hazard_kind import HazardKind
 from shardwright.model.plan import Hazard
 from shardwright.model.seat import Seat
@@ -27,7 +27,7 @@ from shardwright.spec.model import Security, UserSpec
 _READ_AGAIN = "write it into cluster.yml, or adopt again with --force"
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class Losses:
     """A hazard for each login that a takeover would lose, and a text for each setting."""
 
@@ -35,7 +35,7 @@ class Losses:
     settings: tuple[str, ...]
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class _Server:
     product: str
     version: str

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping, Sequence
+from dataclasses import dataclass
 
 from shardwright.app.executor import execute
 from shardwright.app.imports.live_source import open_source
@@ -11,7 +12,6 @@ from shardwright.app.session import Session
 from shardwright.errors import ApplyError
 from shardwright.imports.control.fence import REPLICAS, Fence
 from shardwright.imports.control.source_shards import SourceShards
-from shardwright.model.frozen import frozen
 from shardwright.model.plan import Phase, Plan
 from shardwright.model.progress import PhaseProgress
 from shardwright.model.seat import Seat
@@ -20,7 +20,7 @@ from shardwright.model.wording import count
 REWRITE_HINT = "send CONFIG REWRITE to these servers as a user who may; or correct that line in their files"
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class LiftFence:
     """Give these servers their old settings back, all at once."""
 

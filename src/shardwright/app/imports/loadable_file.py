@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import ExitStack, contextmanager
-from dataclasses import replace
+from dataclasses import dataclass, replace
 from pathlib import Path
 
 from shardwright.app.imports.program import MISSING, Programs
@@ -19,11 +19,10 @@ from shardwright.imports.control.data_directory import newer_aof
 from shardwright.imports.control.rdb_files import AOF_HINT, RdbFile, unreadable
 from shardwright.imports.control.source import Source
 from shardwright.model.consent import missing_consent
-from shardwright.model.frozen import frozen
 from shardwright.model.server_modules import Module
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class LoadableFile:
     """A file, and the program that loads it. If that is `lacking`, Valkey tries to read a later format of Redis.
 

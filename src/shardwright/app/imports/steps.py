@@ -3,16 +3,16 @@
 from __future__ import annotations
 
 from collections.abc import Iterable
+from dataclasses import dataclass
 
 from shardwright.app.imports.loadable_file import LoadableFile
 from shardwright.app.job import ReadingStep
 from shardwright.imports.mark import ImportMark
-from shardwright.model.frozen import frozen
 from shardwright.model.plan import Hazard, Phase, Plan
 from shardwright.model.wording import count
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class SetMark:
     """Put the mark of an unfinished import on the target's primaries."""
 
@@ -23,7 +23,7 @@ class SetMark:
         return f"note on {count(self.primaries, 'primary', 'primaries')} that an import has begun"
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class DeleteExtraKeys:
     """Delete the keys that only the target has. `keys` is their number when the plan was made."""
 
@@ -33,7 +33,7 @@ class DeleteExtraKeys:
         return f"delete {count(self.keys, 'key')} that the source does not have"
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class LoadFunctions:
     """Load the source's function libraries on the target's primaries."""
 
@@ -43,7 +43,7 @@ class LoadFunctions:
         return f"load the functions {', '.join(sorted(self.libraries))}"
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class LoadFile(ReadingStep):
     """Load a file into a throw-away server, in place of the file before."""
 
@@ -53,7 +53,7 @@ class LoadFile(ReadingStep):
         return f"load {self.loadable.file.path} on this machine"
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class CopyKeys:
     """Copy all keys of a file, or of a running source. `keys` is their number when the plan was made."""
 
@@ -64,7 +64,7 @@ class CopyKeys:
         return f"copy {count(self.keys, 'key')} of {self.source}"
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class CompareKeys(ReadingStep):
     """Compare all keys of a file, or of a running source, with the target."""
 
@@ -74,7 +74,7 @@ class CompareKeys(ReadingStep):
         return f"compare {self.source} with the servers"
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class FollowSource:
     """Copy each key that changes, until another command asks for the cut-over."""
 
@@ -84,7 +84,7 @@ class FollowSource:
         return f"follow {self.source} until the cut-over"
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class CatchUp:
     """Note in the mark that the fence may be set, and copy changes until few are left."""
 
@@ -94,7 +94,7 @@ class CatchUp:
         return f"catch up with {self.source}"
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class FenceSource:
     """Make the source refuse writes, and prove that the target is equal to it. If that fails, the fence is lifted."""
 
@@ -104,7 +104,7 @@ class FenceSource:
         return f"fence {self.source}"
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class SaveFence:
     """Have the fenced servers rewrite their configuration files. If one can't, that is only a warning."""
 
@@ -114,7 +114,7 @@ class SaveFence:
         return f"save the fence in the configuration files of {self.source}"
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class FinishImport:
     """Remove the mark, and make the target's data durable. If that fails, the mark stays."""
 
@@ -122,7 +122,7 @@ class FinishImport:
         return "remove the note of the import, once the data is safe"
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class NoteImport:
     """Make the target's data durable, and note beside the files of a member that they were imported."""
 

@@ -8,11 +8,11 @@ from __future__ import annotations
 import platform
 from collections import Counter
 from collections.abc import Sequence
+from dataclasses import dataclass
 from functools import cache
 from pathlib import Path
 
 from shardwright.errors import ApplyError, PlanError
-from shardwright.model.frozen import frozen
 from shardwright.platforms.hosts.bundle.archive import read_bundle, read_manifest, write_whole
 from shardwright.platforms.hosts.bundle.lookup import default_bundle
 from shardwright.platforms.hosts.bundle.manifest import SHELL, VALKEY_REPOSITORY, Manifest
@@ -25,7 +25,7 @@ Bundles = Sequence[Path | None]
 """Archives of `shardwright bundle build`, one for each architecture. None is the default bundle."""
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class BuiltImage:
     """An image: its name, digest and archive."""
 

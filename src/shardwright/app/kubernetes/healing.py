@@ -22,7 +22,6 @@ from shardwright.errors import PlanError
 from shardwright.members.replication.lost_copies import Verdict, judge_loss, judge_retirement
 from shardwright.members.replication.recovery import Recovery
 from shardwright.model.consent import missing_consent
-from shardwright.model.frozen import frozen
 from shardwright.model.hazard_kind import HazardKind
 from shardwright.model.placement import PlaceForecast
 from shardwright.model.plan import Hazard, Phase, Plan
@@ -52,7 +51,7 @@ ROUTE_LIMIT = 60.0
 """Seconds for a new Service to lead to its pod."""
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class GiveUpVolume(PlatformStep):
     """Delete the claim and the pod of a member. `keeper` has its data."""
 
@@ -63,7 +62,7 @@ class GiveUpVolume(PlatformStep):
         return f"give up the volume of {self.member.name}: {why_harmless(self.member.name, self.keeper)}"
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class ReleasePod(PlatformStep):
     """Delete the pod of a member by force. It keeps its claim."""
 

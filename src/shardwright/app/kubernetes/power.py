@@ -3,12 +3,11 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Collection, Iterator, Sequence
-from dataclasses import field
+from dataclasses import dataclass, field
 
 from shardwright.app.session import Session
 from shardwright.errors import ApplyError, ObservationError, PlanError
 from shardwright.members.settings.server_configuration import STOP_SECONDS
-from shardwright.model.frozen import frozen
 from shardwright.model.option_words import ENVIRONMENT
 from shardwright.model.progress import PhaseProgress
 from shardwright.model.seat import Seat
@@ -27,7 +26,7 @@ GUARD_SECONDS = 30.0
 """A primary that does not answer after this time has crashed before. Its guard waits for the other pods."""
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class PodPower:
     """See `Power`. `_done` has the pods that this run has stopped or started.
 

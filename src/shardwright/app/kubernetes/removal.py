@@ -9,7 +9,6 @@ from shardwright.app.job import Job, PlatformStep
 from shardwright.app.last_copies import hazards_of_stopping, refuse_hidden_keys, unsaved_keys
 from shardwright.app.session import Session
 from shardwright.errors import PlanError
-from shardwright.model.frozen import frozen
 from shardwright.model.hazard_kind import HazardKind
 from shardwright.model.plan import Hazard, Phase, Plan
 from shardwright.model.progress import PhaseProgress
@@ -31,7 +30,7 @@ CLAIMS_LIMIT = 60.0
 """Seconds to wait until deleted claims are gone."""
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class DeleteObject(PlatformStep):
     """Delete the object with this kind and name."""
 

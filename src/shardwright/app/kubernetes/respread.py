@@ -14,7 +14,6 @@ from functools import cached_property
 from shardwright.app.data_safety import recovery
 from shardwright.app.job import Job, PlatformStep
 from shardwright.app.session import Session
-from shardwright.model.frozen import frozen
 from shardwright.model.plan import Phase, Plan, Restart
 from shardwright.model.progress import PhaseProgress, reporting
 from shardwright.model.seat import Seat
@@ -39,7 +38,7 @@ from shardwright.platforms.kubernetes.pods import PodState
 from shardwright.server.limits import replicas_to_write
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class MoveReplica(PlatformStep):
     """Delete the pod of a replica, so that it starts on an emptier node.
 

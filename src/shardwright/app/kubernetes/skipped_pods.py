@@ -9,12 +9,11 @@ from __future__ import annotations
 import time
 from collections.abc import Collection, Sequence
 from contextlib import closing
-from dataclasses import replace
+from dataclasses import dataclass, replace
 
 from shardwright.app.session import Session
 from shardwright.members.replication.key_watch import KeyWatch
 from shardwright.members.replication.survey import ShardSurvey
-from shardwright.model.frozen import frozen
 from shardwright.model.hazard_kind import HazardKind
 from shardwright.model.process import beside, seat_name
 from shardwright.model.seat import Seat
@@ -41,7 +40,7 @@ _NO_SIGN_OF_LIFE = ("refused", "timed-out", "unreachable", "closed")
 """The last one is what the API server makes of a node that it can't reach."""
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class SkippedPods:
     """The pods of one run."""
 

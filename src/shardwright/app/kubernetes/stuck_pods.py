@@ -6,10 +6,10 @@ Such a pod may only be slow, or its cause may be gone. So the deploy waits for i
 from __future__ import annotations
 
 import re
+from dataclasses import dataclass
 
 from shardwright.app.session import Session
 from shardwright.errors import ApplyError
-from shardwright.model.frozen import frozen
 from shardwright.platforms.kubernetes.control.failures.lost_nodes import lost_nodes
 from shardwright.platforms.kubernetes.control.nodes.label_nodes import unlabelled_nodes
 from shardwright.platforms.kubernetes.control.nodes.make_directories import missing_directories
@@ -31,7 +31,7 @@ _OF_THE_PLACE = re.compile("FailedScheduling|Volume|FailedMount|Provisioning|Bin
 _ABOUT_SECRETS = re.compile(r"config file|\bacl\b|tls|certificate|password", re.IGNORECASE)
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class StuckPods:
     """`rollout` is the last inspection."""
 

@@ -6,12 +6,11 @@ import heapq
 import threading
 import time
 from collections.abc import Callable, Generator, Iterable, Iterator, Sequence
-from dataclasses import replace
+from dataclasses import dataclass, replace
 from itertools import chain
 from queue import SimpleQueue
 
 from shardwright.errors import ShardwrightError
-from shardwright.model.frozen import frozen
 from shardwright.model.log import LogLine, LogQuery
 from shardwright.model.seat import Seat
 from shardwright.model.wording import listed
@@ -30,7 +29,7 @@ _QUIET_SECONDS = 10.0
 """How long a pod may be missing before that is worth a message: its log has just said that it stops."""
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class Recent:
     """The lines that were asked for, whether there are older ones, and the errors of the logs that could not be read."""
 

@@ -7,7 +7,7 @@ a variable of the role.
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping
-from dataclasses import fields
+from dataclasses import dataclass, fields
 from pathlib import Path
 from typing import Any, Literal
 
@@ -17,10 +17,9 @@ from shardwright.errors import PlanError
 from shardwright.imports.source_url import PASSWORD_VARIABLE
 from shardwright.model.backup_place import Place, Remote, is_remote, read_remote, require_directory
 from shardwright.model.drill import DrillKind
-from shardwright.model.frozen import frozen
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class Kind:
     """A kind of value.
 
@@ -35,7 +34,7 @@ class Kind:
     must_exist: bool = False
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class Option:
     """One option. If it is not given, it has the default of its field in `Request`.
 

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterator, Mapping
 from contextlib import contextmanager
-from dataclasses import replace
+from dataclasses import dataclass, replace
 from typing import Any
 
 from shardwright.app.announce_upgrade import release_findings
@@ -20,7 +20,6 @@ from shardwright.errors import PlanError, ShardwrightError
 from shardwright.members.run_context import RunContext
 from shardwright.members.settings.control.undo_leftovers import undo_steps
 from shardwright.model.consent import missing_consent
-from shardwright.model.frozen import frozen
 from shardwright.model.option_words import ENVIRONMENT
 from shardwright.model.plan import Configure, Failover, Plan, Restart, Step
 from shardwright.model.price import Price
@@ -99,7 +98,7 @@ def _chosen(session: Session, running: Collection[Seat]) -> tuple[Seat, ...]:
     return choose([seat for seat in seats if seat.host not in session.platform.left_out], session.request.servers)
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class _Planned:
     """A `PlanPreview`."""
 
@@ -136,7 +135,7 @@ def _with_reason(start: StartState) -> StartState:
     return replace(start, reason=REASON, lines=lines, oversized=frozenset())  # only a deploy sets those
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class _Asked:
     """A `ports.Supervisor` that gives a reason to restart the `chosen` seats, and hides the reasons of all others."""
 

@@ -21,7 +21,6 @@ from shardwright.members.replication.recovery import Recovery
 from shardwright.members.replication.recovery_phases import Promotion
 from shardwright.members.run_context import RunContext
 from shardwright.members.settings.control.undo_leftovers import undo_leftovers
-from shardwright.model.frozen import frozen
 from shardwright.model.plan import Lead, Phase, Plan, Promote, SetAside, Step
 from shardwright.model.process import seat_name
 from shardwright.model.progress import PhaseProgress
@@ -37,7 +36,7 @@ REJOIN_LIMIT = 120.0
 """Seconds for the Sentinels to replace a primary that has lost its volume. The proof reports what is left."""
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class Start(PlatformStep):
     """Start a process, also after each reboot."""
 
@@ -47,7 +46,7 @@ class Start(PlatformStep):
         return f"start {seat_name(self.node)}"
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class Release(PlatformStep):
     """Undo what else a stop has left."""
 

@@ -30,7 +30,6 @@ from shardwright.members.replication.control.last_writes import (
 from shardwright.members.replication.stop_hazards import CopyState, last_copy_hazards, stop_hazards
 from shardwright.members.run_context import RunContext
 from shardwright.members.settings.server_configuration import STOP_SECONDS
-from shardwright.model.frozen import frozen
 from shardwright.model.hazard_kind import HazardKind
 from shardwright.model.option_words import ENVIRONMENT
 from shardwright.model.plan import Hazard, Phase, Plan, Restart
@@ -50,7 +49,7 @@ _REPLICAS = "stop replicas"
 _PRIMARIES = "stop primaries"
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class MarkStopping:
     """Note on a server that a stop has begun, so that `status` can name it if the run is killed."""
 
@@ -60,7 +59,7 @@ class MarkStopping:
         return f"mark {self.node} as stopping"
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class PauseWrites:
     """Hold the writes of a primary back until it stops, and wait until its replicas have the earlier ones."""
 
@@ -70,7 +69,7 @@ class PauseWrites:
         return f"pause writes on {self.node} until its replicas have them all"
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class RefuseWrites:
     """Like `PauseWrites`, but clients get an error."""
 
@@ -80,7 +79,7 @@ class RefuseWrites:
         return f"refuse writes on {self.node}, which loses its volume, and wait until its replicas have them all"
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class Stop(PlatformStep):
     """Stop a process until somebody starts it. A `dormant` one does not run, but the platform would start it."""
 

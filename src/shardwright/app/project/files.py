@@ -10,14 +10,13 @@ import ast
 import os
 import re
 from collections.abc import Iterator
+from dataclasses import dataclass
 from pathlib import Path
-
-from shardwright.model.frozen import frozen
 
 IGNORED = "__pycache__/\n.venv/\n/reports/\n/.shardwright/\npyinfra-debug.log\n"
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class KeptFile:
     """A file of the user's, in the place of one that `init` would write.
 

@@ -6,7 +6,7 @@ import os
 import platform
 import shlex
 from collections.abc import Iterator, Mapping, Sequence
-from dataclasses import replace
+from dataclasses import dataclass, replace
 from importlib.util import find_spec
 from pathlib import Path
 
@@ -14,7 +14,6 @@ from shardwright.adapters import ansible_inventory, pyinfra_inventory
 from shardwright.adapters.dns import look_up
 from shardwright.app.project.files import KeptFile, kept_files, write_project
 from shardwright.app.project.find_environment import PLACE
-from shardwright.model.frozen import frozen
 from shardwright.platforms.hosts.bundle.lookup import ENGINE
 from shardwright.spec.checks.security import ask_for
 from shardwright.spec.model import Mode, Platform
@@ -27,7 +26,7 @@ plugin: shardwright.deploy.spec
 """
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class NewEnvironment:
     """The options of a new environment.
 
@@ -60,7 +59,7 @@ class NewEnvironment:
     mode: str = "cluster"
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class InitResult:
     """The files that were written, the commands to type next, the user's files that were kept, and warnings."""
 

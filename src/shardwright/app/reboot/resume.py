@@ -3,15 +3,15 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
+from dataclasses import dataclass
 
-from shardwright.model.frozen import frozen
 from shardwright.model.reboot import BootState, Turn
 
 RESUME_SECONDS = 24 * 3600
 """After so long without progress, a run starts over: finished hosts may have new updates by then."""
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class Task:
     """What to do on each host.
 

@@ -34,7 +34,6 @@ from shardwright.members.replication.roll import may_have_damaged_aof
 from shardwright.members.replication.sync_memory import require_sync_memory
 from shardwright.members.replication.unsaved_copies import unsaved
 from shardwright.members.run_context import RunContext
-from shardwright.model.frozen import frozen
 from shardwright.model.option_words import LOGS_LINE
 from shardwright.model.plan import Failover, Hazard, Phase, Plan, Restart, Until
 from shardwright.model.progress import PhaseProgress
@@ -45,34 +44,34 @@ from shardwright.modes.mode import Maintenance
 from shardwright.waiting import Wait
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class HandOver(HostStep):
     """Move one primary off the host."""
 
     failover: Failover
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class Patch(HostStep):
     """Run the user's command or operations."""
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class Reboot(HostStep):
     """Reboot the host, and wait until it is back."""
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class RestartReplaced(HostStep):
     """On a host that needs no reboot, restart the processes whose program was replaced."""
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class CatchUp(HostStep):
     """Wait until the shards with a server on the host have copied all that their primaries had after its return."""
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class Spread:
     """After the last host, move one primary for the sake of balance."""
 
@@ -124,7 +123,7 @@ _CHECK: Phase[RebootStep] = Phase("check that the servers can start again", ())
 _END: Phase[RebootStep] = Phase("note the skipped hosts as done", ())
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class _Check:
     """What a patched host has answered: whether it is to reboot, and the engine that its servers would start with."""
 

@@ -8,11 +8,10 @@ from __future__ import annotations
 
 import hashlib
 from collections.abc import Iterable
-from dataclasses import replace
+from dataclasses import dataclass, replace
 
 from shardwright.app.options.run_options import read_consents
 from shardwright.errors import Problem, SpecError
-from shardwright.model.frozen import frozen
 from shardwright.model.hazard_kind import HazardKind
 from shardwright.model.option_words import STANDING
 from shardwright.spec.model import ClusterSpec, Mode
@@ -20,7 +19,7 @@ from shardwright.spec.model import ClusterSpec, Mode
 RESTART = HazardKind.RESTARTS_WITHOUT_REPLICA
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class Consents:
     """The hazards that one deploy may take. `bound` are those that end with it; `expired` are given, but have ended.
 

@@ -3,12 +3,11 @@
 from __future__ import annotations
 
 from collections.abc import Iterable
-from dataclasses import field, replace
+from dataclasses import dataclass, field, replace
 
 from shardwright.app.reconcile.schedule import Member
 from shardwright.app.reconcile.unattended import Deployed
 from shardwright.errors import PlanError, ShardwrightError, SpecError
-from shardwright.model.frozen import frozen
 from shardwright.model.option_words import Wording
 from shardwright.model.report import Finding, Severity
 from shardwright.model.wording import count, listed
@@ -21,7 +20,7 @@ RISKS = ("host-loss-fatal", "rack-loss-fatal", "zone-loss-fatal", "no-failover",
 """A report only notes these if no deploy can help. But nobody reads it here, and a lost node may be the cause."""
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class Ending:
     """How a deploy has ended.
 

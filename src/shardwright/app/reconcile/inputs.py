@@ -6,7 +6,7 @@ import hashlib
 import os
 from collections.abc import Mapping
 from contextlib import suppress
-from dataclasses import replace
+from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Any
 
@@ -14,7 +14,6 @@ from shardwright.app.environment import Environment, read
 from shardwright.app.reconcile.password_changes import KEEP, PasswordChanges
 from shardwright.errors import PlanError, Problem, ShardwrightError, SpecError
 from shardwright.model.auth_state import DEFAULT
-from shardwright.model.frozen import frozen
 from shardwright.model.option_words import CHART_MOUNT
 from shardwright.platforms.kubernetes.control.client.api import Api
 from shardwright.platforms.kubernetes.control.records.chart_defaults import read_chart_defaults
@@ -31,7 +30,7 @@ DEPLOYED = "shardwright/deployed-spec"
 """The annotation of the record of keys that has the `cluster.yml` of the reconciler's last deploy."""
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class Identity:
     """Which cluster a spec is about, and how its Kubernetes is reached. Empty fields have their defaults."""
 

@@ -4,10 +4,10 @@ from __future__ import annotations
 
 import math
 from contextlib import suppress
+from dataclasses import dataclass
 
 from shardwright.app.reconcile.observer import Observer
 from shardwright.errors import ShardwrightError
-from shardwright.model.frozen import frozen
 from shardwright.platforms.kubernetes.control.client.api import Api
 from shardwright.platforms.kubernetes.control.failures.lost_nodes import lost_members
 from shardwright.platforms.kubernetes.control.pods.watch_pods import read_pods
@@ -29,7 +29,7 @@ ROOM_EVERY = 15.0
 """Seconds between two looks while the pods are less spread than they were. Otherwise only deploys read the nodes."""
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class _Loss:
     node: str
     fenced: bool

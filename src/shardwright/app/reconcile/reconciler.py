@@ -34,7 +34,6 @@ from shardwright.app.reconcile.tenure import holding, is_deposed
 from shardwright.app.reconcile.unattended import Deployed, Postponed, deploy_unattended, repair_as_deployed
 from shardwright.errors import ShardwrightError
 from shardwright.model.consent import asks_for
-from shardwright.model.frozen import frozen
 from shardwright.model.option_words import CHART_MOUNT
 from shardwright.model.progress import Moment, Progress, ProgressEvent, spaced
 from shardwright.platforms.kubernetes.control.client.api import Api
@@ -59,7 +58,7 @@ SHOW_WAIT_EVERY = 15.0
 WATCH_EVERY = 1.0
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class ReconcileOptions:
     """The spec, the consents as given, the seconds between deploys, and where the endpoints listen (empty: nowhere).
 

@@ -9,6 +9,7 @@ import threading
 import time
 from collections.abc import Callable, Sequence
 from contextlib import suppress
+from dataclasses import dataclass
 
 from shardwright.adapters import run_metadata
 from shardwright.app.reconcile.consents import Consents, token_of
@@ -17,7 +18,6 @@ from shardwright.app.reconcile.endpoints import Vitals
 from shardwright.app.reconcile.outages import Outages
 from shardwright.app.reconcile.sign_off import removal_hint
 from shardwright.errors import ShardwrightError
-from shardwright.model.frozen import frozen
 from shardwright.model.hazard_kind import HazardKind
 from shardwright.model.option_words import ENVIRONMENT, Wording, for_environment, for_helm, for_reconciler
 from shardwright.model.progress import ProgressEvent
@@ -39,7 +39,7 @@ NAMED_MEMBERS = 10
 Log = Callable[[str], object]
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class _Words:
     """The keys of the status that each write replaces."""
 

@@ -11,8 +11,6 @@ from collections.abc import Hashable
 from dataclasses import dataclass, replace
 from enum import StrEnum
 
-from shardwright.model.frozen import frozen
-
 QUIET_WITH_STRANGER = 1.5
 """Seconds of quiet if a pod has to join. Until it has, the disruption budget holds up every drain."""
 QUIET_WHEN_READY = 8.0
@@ -33,7 +31,7 @@ WATCHING = "watching"
 """The role of a pod that has only a Sentinel. It gets no label: clients choose servers by that."""
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class Member:
     """A pod of the cluster. `role` is what its server answers; empty if it does not answer."""
 
@@ -50,7 +48,7 @@ class Member:
         return self.running and (self.role == UNASSIGNED or (self.role == PRIMARY and not self.ready))
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class Members:
     """All pods of the cluster, and since when they have been like this, by the monotonic clock."""
 

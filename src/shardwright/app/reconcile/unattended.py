@@ -23,7 +23,6 @@ from shardwright.app.session import Session, warn_on_stderr
 from shardwright.errors import ShardwrightError
 from shardwright.members.run_context import RunContext
 from shardwright.model.consent import hazards_of
-from shardwright.model.frozen import frozen
 from shardwright.model.progress import Progress
 from shardwright.model.refusals import leave_servers_in_reach
 from shardwright.model.report import Finding, Report
@@ -48,7 +47,7 @@ class Postponed(Exception):
     """The deploy has changed nothing, and gives way to pods that are still changing."""
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class Deployed:
     """The report of a deploy, its changes in words, the names of its PersistentVolumes, and the pods as it proved them."""
 

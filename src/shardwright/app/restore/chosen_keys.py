@@ -27,7 +27,6 @@ from shardwright.backups.restore_hazards import local_hazards, room_hazards
 from shardwright.backups.restore_target import database_refusals
 from shardwright.errors import PlanError
 from shardwright.model.backup import RestoreShard, ShardSnapshot
-from shardwright.model.frozen import frozen
 from shardwright.model.hazard_kind import HazardKind
 from shardwright.model.plan import Phase, Plan
 from shardwright.model.progress import PhaseProgress
@@ -38,7 +37,7 @@ from shardwright.server.commands import END_RESTORE, begin_restore
 from shardwright.server.replies import printable, text_of
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class _Choice:
     """The snapshots to read, and the shards of the deployment. `matches`: None without a pattern."""
 

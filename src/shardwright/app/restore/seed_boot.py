@@ -10,7 +10,7 @@ from __future__ import annotations
 
 import sys
 from collections.abc import Callable, Collection, Mapping, Sequence
-from dataclasses import replace
+from dataclasses import dataclass, replace
 from itertools import chain, islice
 
 from shardwright.app.backup.data_access import note_keeper, unfinished_restore
@@ -32,7 +32,6 @@ from shardwright.engines.upgrade_paths import blocked
 from shardwright.errors import ShardwrightError
 from shardwright.members.run_context import RunContext
 from shardwright.model.backup import RestoredKeys, ShardSnapshot
-from shardwright.model.frozen import frozen
 from shardwright.model.hazard_kind import HazardKind
 from shardwright.model.progress import reporting
 from shardwright.model.report import Finding, Severity
@@ -77,7 +76,7 @@ def way(why: str) -> str:
     return f"keys are copied one by one: {why}" if why else "the servers load the snapshots themselves"
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class SeedBoot:
     """One seed boot. `form` deploys what `cluster.yml` describes, or raises an error. No client can log in yet."""
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Collection, Mapping, Sequence
+from dataclasses import dataclass
 from typing import Protocol
 
 from shardwright.app.environment import Environment
@@ -11,7 +12,6 @@ from shardwright.backups.control.ask_servers import ask, read_info
 from shardwright.members.run_context import RunContext
 from shardwright.model.backup import BackupSet, ShardSnapshot
 from shardwright.model.disk import Disk
-from shardwright.model.frozen import frozen
 from shardwright.model.seat import Seat
 from shardwright.model.shard_state import ShardState
 from shardwright.model.slots import ALL_SLOTS
@@ -77,7 +77,7 @@ def spares_by_disk(disks: Mapping[Seat, Disk]) -> list[Seat]:
     return [seat for seat, disk in disks.items() if is_of_spare(disk)]
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class _ClusterSeeds:
     topology: ClusterTopology
 
@@ -118,7 +118,7 @@ class _ClusterSeeds:
         cluster_seeds.join_seeds(self.topology, seeds, context)
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class _PrimarySeed:
     topology: SentinelTopology
 

@@ -5,18 +5,18 @@ from __future__ import annotations
 import subprocess
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
+from dataclasses import dataclass
 from pathlib import Path
 from tempfile import TemporaryFile
 from typing import IO
 
-from shardwright.model.frozen import frozen
 from shardwright.ports import Clock
 from shardwright.waiting import Wait
 
 PAUSE, LONGEST_PAUSE = 0.005, 0.2
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class ChildProcess:
     """A program of `child_process`."""
 

@@ -8,6 +8,7 @@ from __future__ import annotations
 import socket
 from collections.abc import Callable, Iterator
 from contextlib import ExitStack, closing, contextmanager
+from dataclasses import dataclass
 from functools import partial
 from pathlib import Path
 
@@ -26,7 +27,6 @@ from shardwright.errors import ApplyError, ShardwrightError
 from shardwright.members.replication.control.bandwidth import BandwidthLimit
 from shardwright.members.run_context import RunContext
 from shardwright.model.backup import CopyShard, ShardSnapshot, SnapshotCheck, SnapshotCounts
-from shardwright.model.frozen import frozen
 from shardwright.model.option_words import ENVIRONMENT
 from shardwright.model.progress import Moment, PhaseProgress, ProgressEvent, reporting, spaced
 from shardwright.model.seat import Seat
@@ -42,7 +42,7 @@ BREAK_SECONDS, WATCH_SECONDS = 0.05, 2.0
 """How often a copy lets other threads run, and how often it looks at its fork."""
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class ShardCopier:
     """Copies shards, each in a thread of its own.
 

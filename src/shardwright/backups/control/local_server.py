@@ -8,12 +8,11 @@ from __future__ import annotations
 import subprocess
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager, suppress
-from dataclasses import field
+from dataclasses import dataclass, field
 from pathlib import Path
 
 from shardwright.engines.quoting import quote
 from shardwright.members.security.tls_phases import BUS_PROTECTED
-from shardwright.model.frozen import frozen
 from shardwright.model.server_modules import Module
 from shardwright.server.modules import module_lines
 from shardwright.server.replies import printable
@@ -24,7 +23,7 @@ _PASSWORDS = ("requirepass", "masterauth")
 QUOTED_LINES, QUOTED_CHARACTERS = 4, 800
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class LocalServer:
     """A server of `local_server`."""
 

@@ -9,6 +9,7 @@ from __future__ import annotations
 import os
 import subprocess
 import sys
+from dataclasses import dataclass
 from pathlib import Path
 
 from shardwright.backups import crc64
@@ -18,7 +19,6 @@ from shardwright.engines import Version, is_known_series
 from shardwright.engines.snapshot_formats import format_in, is_listed, reads, reads_from
 from shardwright.errors import ApplyError
 from shardwright.model.backup import SnapshotCheck
-from shardwright.model.frozen import frozen
 from shardwright.ports import Clock
 
 Engine = tuple[str, Version]
@@ -32,7 +32,7 @@ with open(sys.argv[2], "rb") as file:
 """
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class ReceivedSnapshot:
     """A snapshot in `file`, and the engine that has sent it."""
 

@@ -9,6 +9,7 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Iterable, Iterator, Mapping, Sequence
+from dataclasses import dataclass
 from functools import partial
 
 from shardwright.backups.control.ask_servers import read_functions, read_info, read_loads
@@ -16,7 +17,6 @@ from shardwright.backups.control.restore_keys import MINUTE_MS, KeyWriter
 from shardwright.backups.control.restore_samples import differing, kinds_of, read_samples, sender, soon
 from shardwright.backups.control.snapshot_server import SEAT
 from shardwright.errors import ApplyError
-from shardwright.model.frozen import frozen
 from shardwright.model.seat import Seat
 from shardwright.model.servers import Settings
 from shardwright.model.shard_state import ShardState
@@ -71,7 +71,7 @@ class ServerWatch:
         return {seat: (info.get("run_id", ""), number(info, "evicted_keys")) for seat, info in infos.items()}
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class ExpectedKeys:
     """`shards` have `lasting` keys without a time to live. Up to `fading` were evicted, or ended with their fields."""
 

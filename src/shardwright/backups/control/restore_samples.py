@@ -7,11 +7,10 @@ from __future__ import annotations
 
 import time
 from collections.abc import Callable, Iterator, Mapping, Sequence
-from dataclasses import replace
+from dataclasses import dataclass, replace
 from typing import cast
 
 from shardwright.backups.control.ask_servers import ask
-from shardwright.model.frozen import frozen
 from shardwright.model.seat import Seat
 from shardwright.model.wire import Command, Reply
 from shardwright.ports import Transport
@@ -35,7 +34,7 @@ _READS: Mapping[str, Command] = {
 Send = Callable[[Sequence[Command]], Sequence[Reply]]
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class Sample:
     """One key. Times are Unix milliseconds; -1: never, -2: it is gone.
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 import hashlib
 from collections.abc import Collection, Generator, Iterable, Iterator
 from contextlib import contextmanager, suppress
-from dataclasses import replace
+from dataclasses import dataclass, replace
 from pathlib import Path
 
 from shardwright.adapters.scratch import ScratchDirectory
@@ -17,11 +17,10 @@ from shardwright.engines.snapshot_formats import format_in
 from shardwright.errors import ApplyError, PlanError
 from shardwright.model.backup import BackupSet, ShardSnapshot
 from shardwright.model.backup_place import Place
-from shardwright.model.frozen import frozen
 from shardwright.model.hazard_kind import HazardKind
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class SetReader:
     """A set that was checked.
 

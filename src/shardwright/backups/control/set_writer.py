@@ -5,7 +5,7 @@ from __future__ import annotations
 import shutil
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
-from dataclasses import replace
+from dataclasses import dataclass, replace
 from pathlib import Path
 
 from shardwright.adapters.clock import RealClock
@@ -15,11 +15,10 @@ from shardwright.backups.control.backup_directory import checksum, create_file, 
 from shardwright.backups.manifest import ENCRYPTED, MANIFEST, SIGNATURE, note_from_json, note_to_json, to_json
 from shardwright.errors import ApplyError
 from shardwright.model.backup import BackupSet, ShardSnapshot
-from shardwright.model.frozen import frozen
 from shardwright.ports import Clock
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class SetWriter:
     """A set that is being written. Methods raise ``backup-not-written``, or the errors of `programs.run`.
 

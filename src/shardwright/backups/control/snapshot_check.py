@@ -11,13 +11,13 @@ import subprocess
 from collections import Counter
 from collections.abc import Callable, Iterator
 from contextlib import AbstractContextManager, contextmanager
+from dataclasses import dataclass
 from pathlib import Path
 
 from shardwright.adapters.clock import RealClock
 from shardwright.backups.control.child_process import ChildProcess, child_process
 from shardwright.backups.control.snapshot_server import reading_limit, refused
 from shardwright.model.backup import SnapshotCounts
-from shardwright.model.frozen import frozen
 from shardwright.model.slots import SlotSet
 from shardwright.ports import Clock
 
@@ -26,7 +26,7 @@ _SLOT_INFO = re.compile(r"AUX FIELD slot-info = '(\d+),(\d+),(\d+)")
 """A slot, its keys in one database, and how many of them have a time to live."""
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class SnapshotContents:
     """What the check has found. `lasting` has the keys without a time to live by slot, as far as the snapshot notes them."""
 

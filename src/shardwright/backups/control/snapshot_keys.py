@@ -8,12 +8,12 @@ from __future__ import annotations
 
 import secrets
 from collections.abc import Iterator, Mapping
+from dataclasses import dataclass
 from typing import cast
 
 from shardwright.backups.control.ask_servers import ask, read_loads
 from shardwright.backups.control.snapshot_server import SEAT
 from shardwright.backups.dumps import in_common_format
-from shardwright.model.frozen import frozen
 from shardwright.ports import Command, Transport
 
 Row = tuple[bytes, bytes, bytes]
@@ -73,7 +73,7 @@ return ends
 """Returns when the last field of each hash expires; -1: never, or it is no hash; 0: it has expired."""
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class Batch:
     """Some keys of one database.
 

@@ -8,12 +8,12 @@ from __future__ import annotations
 
 import shlex
 from collections.abc import Iterator
+from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
 from shardwright.app import environment
 from shardwright.errors import unchanged
-from shardwright.model.frozen import frozen
 from shardwright.spec.model import HostSpec
 from shardwright.spec.values.jump_host import jump_of, strictness, through
 
@@ -21,7 +21,7 @@ GROUP = "shardwright"
 _OPTIONS = {"ConnectTimeout": "10", "ServerAliveInterval": "5", "ServerAliveCountMax": "4"}
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class InventoryHost:
     """A host with its groups and variables."""
 

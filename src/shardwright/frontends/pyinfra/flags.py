@@ -9,8 +9,7 @@ from __future__ import annotations
 import re
 from collections import defaultdict
 from collections.abc import Sequence
-
-from shardwright.model.frozen import frozen
+from dataclasses import dataclass
 
 SWITCHES = frozenset(
     (
@@ -29,7 +28,7 @@ WITH_VALUE = frozenset(
 )
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class Flags:
     """The words that matter to shardwright. `operations` are the deploy scripts, or a command with its arguments."""
 

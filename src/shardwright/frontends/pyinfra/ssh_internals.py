@@ -5,6 +5,7 @@ from __future__ import annotations
 import inspect
 import os
 from collections.abc import Callable, Mapping
+from dataclasses import dataclass
 from functools import wraps
 from importlib import import_module
 from typing import Any
@@ -13,7 +14,6 @@ from paramiko import Channel, PKey, SSHClient, Transport
 from pyinfra.api import Host
 
 from shardwright.frontends.pyinfra import internals
-from shardwright.model.frozen import frozen
 from shardwright.spec.model import Ssh
 
 _CONFIG = "_pyinfra_ssh_config_file"
@@ -22,7 +22,7 @@ _STRICTNESS = "_pyinfra_ssh_strict_host_key_checking"
 _OVERRIDES = "_pyinfra_ssh_paramiko_connect_kwargs"
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class PyinfraLogin:
     """A login to a host or jump host, as pyinfra understands its data and the ssh configuration.
 

@@ -6,6 +6,7 @@ passes a command on after it has applied it, and keeps what has not been read ye
 
 from __future__ import annotations
 
+from dataclasses import dataclass
 from io import BufferedReader
 from itertools import pairwise
 from typing import Any, cast
@@ -17,7 +18,6 @@ from shardwright.errors import ApplyError
 from shardwright.imports.control.relay import Relay
 from shardwright.imports.control.replication_link import LONGEST, read_command
 from shardwright.imports.control.source_shards import source_changed
-from shardwright.model.frozen import frozen
 from shardwright.server.commands import START_REPLICATION, WHOLE_DATABASES, config_set
 from shardwright.server.replies import printable
 
@@ -32,7 +32,7 @@ _OF_THE_SERVER = frozenset({b"del", b"unlink", b"hdel", b"pfcount"})
 """What a server replicates without a write of a client: expiries, evictions, and the cache of a HyperLogLog."""
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class _Layout:
     """Where the keys of a command are. `keys` is None if the relay must be asked each time."""
 

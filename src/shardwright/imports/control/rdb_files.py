@@ -12,6 +12,7 @@ import subprocess
 import zlib
 from collections.abc import Iterable
 from contextlib import ExitStack
+from dataclasses import dataclass
 from pathlib import Path
 from tempfile import gettempdir
 
@@ -21,7 +22,6 @@ from shardwright.backups.control.snapshot_check import check_process
 from shardwright.engines.snapshot_formats import format_in
 from shardwright.errors import PlanError
 from shardwright.imports.mark import FILES
-from shardwright.model.frozen import frozen
 
 UNREADABLE = "import-file-unreadable"
 EDGE = 4096
@@ -43,7 +43,7 @@ _NO_DATA = re.compile(rb"(?:[0-9a-f]{40})?[\s\0]*")
 _FIELD = re.compile(r"AUX FIELD ([\w-]+) = '([^'\n]*)'")
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class RdbFile:
     """A snapshot.
 

@@ -8,7 +8,7 @@ from __future__ import annotations
 import threading
 from collections.abc import Callable, Generator, Iterator, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor, wait
-from dataclasses import field
+from dataclasses import dataclass, field
 from functools import cache
 from importlib.resources import files
 from itertools import chain
@@ -18,7 +18,6 @@ from shardwright.backups.control.ask_servers import SECONDS, UNANSWERED, read_fu
 from shardwright.errors import ObservationError, ShardwrightError
 from shardwright.imports.mark import LIBRARY
 from shardwright.members.replication.control.batch_digests import SEPARATOR, KeyPage, scan
-from shardwright.model.frozen import frozen
 from shardwright.model.seat import Seat
 from shardwright.model.slots import ALL_SLOTS, SlotSet
 from shardwright.model.wire import Command, Reply, ReplyError, Silence
@@ -77,7 +76,7 @@ def _unanswered(text: str) -> ShardwrightError:
     return ObservationError(UNANSWERED, text, hint="fix what the server reports, and run the same command again")
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class Source:
     """A server of Redis 7.0 or later, or Valkey. Methods raise ``command-unanswered``.
 

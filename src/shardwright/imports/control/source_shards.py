@@ -8,11 +8,10 @@ from __future__ import annotations
 
 import re
 from collections.abc import Callable, Iterable, Mapping, Sequence
-from dataclasses import field
+from dataclasses import dataclass, field
 
 from shardwright.errors import ObservationError, PlanError
 from shardwright.imports.control.source_access import UNREACHABLE, SourceAccess, replies_of
-from shardwright.model.frozen import frozen
 from shardwright.model.seat import Seat
 from shardwright.model.slots import ALL_SLOTS, SlotSet
 from shardwright.model.wire import Reply
@@ -28,7 +27,7 @@ _REPLICA = re.compile(r"ip=([^,]+),port=([1-9]\d{0,4}),")
 _SENTINEL_LOGIN = "give the password of the Sentinels:  --sentinel-password-file FILE"
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class SourceShard:
     """A primary of the source. Two are equal if they are the same process, with the same slots.
 
@@ -47,7 +46,7 @@ class SourceShard:
     info: Mapping[str, str] = field(compare=False)
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class Listed:
     """A shard as the servers of the URL describe it, before its primary is asked."""
 

@@ -8,9 +8,8 @@ from __future__ import annotations
 import re
 import zlib
 from collections.abc import Iterator, Mapping
-from dataclasses import field
+from dataclasses import dataclass, field
 
-from shardwright.model.frozen import frozen
 from shardwright.model.option_words import ENVIRONMENT
 from shardwright.model.seat import Seat
 from shardwright.model.wire import Reply
@@ -23,7 +22,7 @@ _CALLS = re.compile(r"calls=(\d{1,19}),usec=(\d{1,19})", re.ASCII)
 _CLIENT = re.compile(r"^id=(\d+) addr=(\S*) .*? name=(\S*) age=(-?\d+) .*? flags=(\S+) .*? tot-mem=(\d+) ", re.ASCII)
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class Client:
     """A line of CLIENT LIST. `age` is in seconds, `memory` in bytes."""
 
@@ -40,7 +39,7 @@ class Client:
         return self.address.rpartition(":")[0]
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class Delay:
     """A slow command, or an event of the latency monitor.
 
@@ -59,7 +58,7 @@ class Delay:
     key: int = 0
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class Symptoms:
     """The input of each rule.
 

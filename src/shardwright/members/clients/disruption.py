@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 from collections.abc import Collection, Iterable
+from dataclasses import dataclass
 
-from shardwright.model.frozen import frozen
 from shardwright.model.plan import Failover, ForceFullResync, Meet, Reset, Restart, Shutdown, Step
 from shardwright.model.seat import Seat
 from shardwright.model.sentinel_steps import Detach, ForgetLost, StopMonitoring
@@ -12,7 +12,7 @@ from shardwright.model.slot_steps import MigrateSlots
 from shardwright.model.slots import SlotSet
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class Disruption:
     """What happens to the servers. It is false if clients can notice nothing.
 

@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 import re
+from dataclasses import dataclass
 from enum import Enum, auto
 
 from shardwright.members.clients.usage import Driver
-from shardwright.model.frozen import frozen
 
 KNOWN = frozenset({"go-redis", "ioredis", "jedis", "lettuce", "node-redis", "redis-py", "valkey"})
 """Their names in CLIENT LIST, in lower case. valkey-go calls itself ``valkey``."""
@@ -30,7 +30,7 @@ class Event(Enum):
     """A Sentinel offers no replica, for a moment."""
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class Weakness:
     """A failure that outlasts the run, unless the application is restarted.
 

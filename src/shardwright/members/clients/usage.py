@@ -8,11 +8,10 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Mapping
-from dataclasses import field, replace
+from dataclasses import dataclass, field, replace
 from functools import cache
 
 from shardwright.engines.acl_roles import allowed
-from shardwright.model.frozen import frozen
 from shardwright.server.command_calls import calls_in
 
 MOST_CLIENTS = 5_000
@@ -40,7 +39,7 @@ _DISCOVERY = frozenset({"cluster|slots", "cluster|shards"})
 """Only libraries send these."""
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class Driver:
     """What a connection has said with CLIENT SETINFO. Both are empty before Redis 7.2, and with older libraries."""
 
@@ -48,7 +47,7 @@ class Driver:
     version: str = ""
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class Usage:
     """How applications use one server.
 

@@ -5,7 +5,6 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 
-from shardwright.model.frozen import frozen
 from shardwright.model.plan import Configure, Failover, Replicate, Restart, Step
 from shardwright.model.seat import Seat
 from shardwright.model.security_steps import LimitUsers, SetUsers
@@ -14,7 +13,7 @@ from shardwright.server.accounts import User
 from shardwright.server.deployed_file import DeployedFile
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class LiveServer:
     """The `readable_settings` and the users of one server. `file` is None if the run can't read it."""
 

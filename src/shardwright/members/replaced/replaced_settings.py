@@ -7,13 +7,13 @@ from __future__ import annotations
 
 import json
 from collections.abc import Iterator, Mapping
+from dataclasses import dataclass
 
 from shardwright.engines import Directive, Table, owner, same_value
 from shardwright.engines.reserved_directives import PER_SERVER
 from shardwright.engines.values import bytes_of
 from shardwright.members.replaced.live_servers import Effects, LiveServer, is_exception
 from shardwright.members.settings.leftovers import temporary_names
-from shardwright.model.frozen import frozen
 from shardwright.model.option_words import ENVIRONMENT
 from shardwright.model.report import Finding, Severity
 from shardwright.model.seat import Seat
@@ -25,7 +25,7 @@ from shardwright.server.running_settings import table_of
 _PERSISTENCE = ("appendonly", "appendfsync", "save")
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class _Setting:
     """A live value. `declared` is what a deploy writes for it; None if that leaves it to the engine."""
 

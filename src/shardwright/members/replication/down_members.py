@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Sequence
+from dataclasses import dataclass
 
 from shardwright.members.replication.silence_remedies import unreached
-from shardwright.model.frozen import frozen
 from shardwright.model.option_words import ENVIRONMENT
 from shardwright.model.report import Finding, Severity
 from shardwright.model.seat import Seat
@@ -13,7 +13,7 @@ from shardwright.model.wire import Silence
 from shardwright.model.wording import listed
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class Obstacle:
     """Why no run can go on without the members that are down.
 

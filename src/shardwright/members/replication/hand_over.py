@@ -7,18 +7,18 @@ repairs the replica first, a reboot refuses, and a remount asks for consent, bec
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable
+from dataclasses import dataclass
 
 from shardwright.engines.version import Version
 from shardwright.errors import SpecError
 from shardwright.members.replication.observed_server import ObservedServer
-from shardwright.model.frozen import frozen
 from shardwright.model.hazard_kind import HazardKind
 from shardwright.model.option_words import ENVIRONMENT
 from shardwright.model.plan import Failover, Hazard
 from shardwright.model.seat import Seat
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class Candidate:
     """A replica that could take over, and its flaws. One that restarts before the failover is expected to have none.
 

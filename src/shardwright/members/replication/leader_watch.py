@@ -7,17 +7,17 @@ the first sync: the chosen member must not copy one that has received nothing si
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
+from dataclasses import dataclass
 
 from shardwright.members.replication.recovery import STALE, Recovery, described
 from shardwright.members.replication.shard_copy import ShardCopy
 from shardwright.members.replication.survey import Member
-from shardwright.model.frozen import frozen
 from shardwright.model.option_words import ENVIRONMENT
 from shardwright.model.report import Finding, Severity
 from shardwright.model.seat import Seat
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class _Choice:
     """The member that is to lead, and one that must copy it."""
 

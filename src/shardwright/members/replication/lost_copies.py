@@ -8,18 +8,18 @@ so it does not matter who was watching at the time.
 from __future__ import annotations
 
 from collections.abc import Callable, Collection, Sequence
+from dataclasses import dataclass
 from math import inf
 
 from shardwright.members.replication.recovery import STALE, Recovery
 from shardwright.members.replication.survey import Absence, Member
-from shardwright.model.frozen import frozen
 from shardwright.model.wording import duration
 
 LinkAge = Callable[[str], float | None]
 """Seconds since the server with this name last heard from a primary, even if it is one by now; None if unknown."""
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class Verdict:
     """The result of `judge_loss`.
 

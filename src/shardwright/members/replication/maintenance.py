@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Collection, Iterator, Sequence
-from dataclasses import replace
+from dataclasses import dataclass, replace
 
 from shardwright.engines.snapshot_formats import readers_of_engine, reads_from
 from shardwright.engines.version import Version
@@ -17,7 +17,6 @@ from shardwright.members.replication.downtime import hazards_without_successor
 from shardwright.members.replication.hand_over import Candidate, successor
 from shardwright.members.replication.observed_server import ObservedServer
 from shardwright.members.replication.stranded_replicas import stranded_error, stranded_replicas
-from shardwright.model.frozen import frozen
 from shardwright.model.hazard_kind import HazardKind
 from shardwright.model.plan import Failover, Hazard
 from shardwright.model.seat import Seat
@@ -25,7 +24,7 @@ from shardwright.model.wording import count
 from shardwright.server.limits import replicas_to_write
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class Member:
     """One server of a shard. `offset` is its replication offset, `memory` the bytes that it uses."""
 
@@ -40,7 +39,7 @@ class Member:
         return Version.parse(self.view.version)
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class Group:
     """The servers that have the same data: a shard of a cluster, or all servers of the other modes."""
 

@@ -10,13 +10,12 @@ A primary that serves clients is replaced only if the user names its successor.
 from __future__ import annotations
 
 from collections.abc import Collection, Iterator, Sequence
-from dataclasses import replace
+from dataclasses import dataclass, replace
 from datetime import UTC, datetime
 
 from shardwright.members.replication.positions import SAME_WRITES, Order, compare, compare_histories, contains
 from shardwright.members.replication.survey import Member, ShardSurvey
 from shardwright.model.disk import Position, Start
-from shardwright.model.frozen import frozen
 from shardwright.model.hazard_kind import HazardKind
 from shardwright.model.option_words import DEPLOY_LINE
 from shardwright.model.plan import Hazard, SetAside
@@ -35,7 +34,7 @@ STALE = 30.0
 """Seconds by which a copy may be older than one that is lost, before it takes a consent to let it lead."""
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class Recovery:
     """What one shard needs.
 

@@ -3,19 +3,18 @@
 from __future__ import annotations
 
 from collections.abc import Collection, Sequence
-from dataclasses import replace
+from dataclasses import dataclass, replace
 
 from shardwright.errors import ShardwrightError
 from shardwright.members.replication.recovery import Recovery
 from shardwright.members.replication.survey import ShardSurvey
-from shardwright.model.frozen import frozen
 from shardwright.model.hazard_kind import HazardKind
 from shardwright.model.plan import Hazard, SetAside
 from shardwright.model.seat import Seat
 from shardwright.model.slots import SlotSet
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class Survey:
     """Every copy of each shard, and the kind of deployment that they belong to.
 
@@ -34,7 +33,7 @@ class Survey:
     is_final: bool = False
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class Consents:
     """What the user has decided.
 
@@ -58,7 +57,7 @@ class Consents:
         return self.may_discard or not recovery.hazards
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class MoveAside:
     """Stop servers, and move their files aside. Those in `with_identity` also lose their place in the cluster."""
 
@@ -66,14 +65,14 @@ class MoveAside:
     with_identity: frozenset[Seat] = frozenset()
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class TellGuards:
     """Let these stopped primaries start with their own files, without waiting for other members."""
 
     seats: tuple[Seat, ...]
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class StartLeaders:
     """Prepare the `disks`, start the servers with the newest copies, and wait until these are loaded.
 
@@ -84,14 +83,14 @@ class StartLeaders:
     seats: tuple[Seat, ...]
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class StartFollowers:
     """Start the other members of those shards: a primary may accept writes only while it has a replica."""
 
     seats: tuple[Seat, ...]
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class Promotion:
     """Make the successor in each of these shards its primary."""
 
@@ -119,12 +118,12 @@ class Promotion:
         return replace(self, shards=tuple(recovery for recovery in self.shards if recovery.shard.name in names))
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class KeepPrimary:
     """Raise the epochs of the Sentinels that answer, so that their primary wins when the silent ones return."""
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class AwaitService:
     """Find out whether clients are served. For `is_chosen`, see `Mode.await_service`."""
 
@@ -134,7 +133,7 @@ class AwaitService:
 RecoveryPhase = MoveAside | TellGuards | StartLeaders | Promotion | StartFollowers | KeepPrimary | AwaitService
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class Refusal:
     """Why the run ends. The caller adds the backups to the hint, because it has to look them up.
 
@@ -151,7 +150,7 @@ class Refusal:
     last_resort: str = ""
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class RecoveryPlan:
     """What it takes to let the newest copy of each shard lead.
 

@@ -8,11 +8,11 @@ written meanwhile. Tested with Redis 7.0 and 8.0, and Valkey 8.1 and 9.1.
 from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
+from dataclasses import dataclass
 
 from shardwright.members.replication.held_servers import COPY_DELAY, has_hold
 from shardwright.members.replication.observed_server import ObservedServer
 from shardwright.members.replication.rates import COPIED_BYTES, START
-from shardwright.model.frozen import frozen
 from shardwright.model.wording import count, size
 from shardwright.server.last_save import skips_last_save
 
@@ -22,7 +22,7 @@ USUAL_DELAY = 5
 """Seconds for which a primary waits by default before a full sync, so that several replicas can share it."""
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class Resync:
     """How a replica comes back from a restart.
 

@@ -15,11 +15,11 @@ rest of the old one.
 from __future__ import annotations
 
 from collections.abc import Collection, Iterator, Mapping, Sequence
+from dataclasses import dataclass
 
 from shardwright.members.replication.handover_order import next_handover
 from shardwright.members.replication.observed_server import ObservedServer
 from shardwright.members.replication.waves import WaveLimits, host_or_pod, hosts_or_pods
-from shardwright.model.frozen import frozen
 from shardwright.model.plan import Failover
 from shardwright.model.seat import Seat
 
@@ -32,7 +32,7 @@ BYTES_A_SECOND = 10 * 2**20
 """The slowest speed at which a server loads its data, or a primary sends it."""
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class RollingShard:
     """The servers with the same data. `successor` takes over if the `primary` must restart; None if no replica can."""
 

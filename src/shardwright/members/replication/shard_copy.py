@@ -2,13 +2,14 @@
 
 from __future__ import annotations
 
+from dataclasses import dataclass
+
 from shardwright.members.replication.observed_server import ObservedServer
-from shardwright.model.frozen import frozen
 from shardwright.model.seat import Seat
 from shardwright.model.slots import SlotSet
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class ShardCopy:
     """The data of one server at one moment.
 

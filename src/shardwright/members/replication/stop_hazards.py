@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import re
 from collections.abc import Collection, Iterator, Mapping
+from dataclasses import dataclass
 
-from shardwright.model.frozen import frozen
 from shardwright.model.hazard_kind import HazardKind
 from shardwright.model.plan import Hazard
 from shardwright.model.seat import Seat
@@ -22,7 +22,7 @@ _ONLINE = re.compile(r"state=online,offset=([0-9]+)")
 _KEYS = re.compile(r"keys=([0-9]+)")
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class CopyState:
     """The copy of the data that one server holds.
 

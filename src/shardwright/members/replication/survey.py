@@ -6,11 +6,10 @@ A mode finds out which members form a shard. `recovery` then decides for both mo
 from __future__ import annotations
 
 from collections.abc import Callable, Collection, Mapping
-from dataclasses import field, replace
+from dataclasses import dataclass, field, replace
 from math import inf
 
 from shardwright.model.disk import Disk, Position, Start
-from shardwright.model.frozen import frozen
 from shardwright.model.seat import Seat
 from shardwright.model.slots import SlotSet
 from shardwright.model.wire import Silence
@@ -23,7 +22,7 @@ NO_SERVER = frozenset({"refused", "closed"})
 _NOT_REACHED = frozenset({"timed-out", "unreachable", "unresolved"})
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class ServerAnswer:
     """What a running server says about its copy.
 
@@ -54,7 +53,7 @@ class ServerAnswer:
     inbound_peers: frozenset[str] | None = None
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class Member:
     """One member of a shard, with its copy of the data.
 
@@ -111,7 +110,7 @@ class Member:
     missed: bool = False
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class Absence:
     """What the running servers or Sentinels remember of a server that does not answer us.
 
@@ -126,7 +125,7 @@ class Absence:
     followed: str = ""
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class ShardSurvey:
     """All members of one shard.
 

@@ -7,10 +7,10 @@ or a cloud's API leaves out a stopped machine. So a missing host is never remove
 from __future__ import annotations
 
 from collections.abc import Sequence
+from dataclasses import dataclass
 
 from shardwright.errors import PlanError
 from shardwright.model.endpoint import host_port
-from shardwright.model.frozen import frozen
 from shardwright.model.hazard_kind import HazardKind
 from shardwright.model.plan import Hazard
 from shardwright.spec.model import ClusterSpec
@@ -19,7 +19,7 @@ Address = tuple[str, int]
 """IP address and client port."""
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class Vanished:
     """A server that the others still know. `role` is in words; `down` is true if all others take it for failed."""
 

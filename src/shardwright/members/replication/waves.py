@@ -6,9 +6,8 @@ A wave stays within one zone, so it takes away no more than the loss of that zon
 from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
-from dataclasses import field
+from dataclasses import dataclass, field
 
-from shardwright.model.frozen import frozen
 from shardwright.model.seat import Seat
 from shardwright.server.fork_memory import Fork
 
@@ -28,7 +27,7 @@ def wave_size(max_unavailable: int, down: Iterable[Seat]) -> int:
     return max(1, max_unavailable - len(hosts_or_pods(down)))
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class WaveLimits:
     """What keeps servers out of a wave.
 

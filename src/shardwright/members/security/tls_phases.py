@@ -9,9 +9,9 @@ A new port opens before anything else changes, and an old port closes last. So c
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from dataclasses import dataclass
 
 from shardwright.errors import PlanError
-from shardwright.model.frozen import frozen
 from shardwright.model.hazard_kind import HazardKind
 from shardwright.model.plan import Hazard, Phase, Until
 from shardwright.model.seat import Seat
@@ -40,7 +40,7 @@ ANNOUNCED = "cluster-announce-port"
 Settings = Mapping[str, str]
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class Change:
     """One server whose ports or links may have to change.
 

@@ -7,10 +7,10 @@ that every plan compares anyway. Others are losses, so that a value of some node
 from __future__ import annotations
 
 from collections.abc import Collection, Iterator, Mapping
+from dataclasses import dataclass
 
 from shardwright.errors import PlanError
 from shardwright.members.replication.observed_server import ObservedServer
-from shardwright.model.frozen import frozen
 from shardwright.model.loss import Loss
 from shardwright.model.report import Finding, Severity
 from shardwright.model.seat import Seat
@@ -21,7 +21,7 @@ from shardwright.spec.model import Persistence
 _KEPT = ("appendonly", "appendfsync", "save")
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class AdoptedSettings:
     """The values for `settings` and `persistence`, and findings about them."""
 

@@ -7,10 +7,9 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from contextlib import ExitStack
-from dataclasses import replace
+from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING
 
-from shardwright.model.frozen import frozen
 from shardwright.model.plan import Hazard, Phase, Plan
 from shardwright.model.process import SERVER, Process
 from shardwright.model.report import Finding, Report
@@ -38,7 +37,7 @@ if TYPE_CHECKING:
     from shardwright.modes.mode import DrillOrder, Maintenance
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class ClusterMode:
     """A Redis Cluster with its topology. If `canary` is set in the spec, verification writes a key in every shard."""
 

@@ -3,11 +3,10 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from dataclasses import field
+from dataclasses import dataclass, field
 from enum import StrEnum
 
 from shardwright.model.endpoint import NodeId, host_port
-from shardwright.model.frozen import frozen
 from shardwright.model.seat import Seat
 from shardwright.model.server_modules import ModuleState
 from shardwright.model.slots import SlotSet
@@ -30,7 +29,7 @@ class Health(StrEnum):
     FAILED = "failed"
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class PeerView:
     """What a node reports about one peer: one line of its CLUSTER NODES.
 
@@ -69,7 +68,7 @@ class PeerView:
     outer_port: int = 0
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class NodeView:
     """Everything that one node reported about itself and its peers.
 
@@ -146,7 +145,7 @@ class NodeView:
         return host_port(self.address, self.port)
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class Observation:
     """The views and silences of all nodes that were asked, in the order of the seats."""
 

@@ -13,7 +13,6 @@ from math import ceil
 
 from shardwright.members.replication.rates import COPIED_BYTES, FAILOVER, FOLLOWS, START
 from shardwright.members.replication.resync import backlog_advice
-from shardwright.model.frozen import frozen
 from shardwright.model.plan import Failover, Forget, Phase, Plan, Promote, Replicate, Reset, Restart, Step, Until
 from shardwright.model.price import PhasePrice, Price, known_sum
 from shardwright.model.seat import Seat
@@ -39,7 +38,7 @@ TRIMMED_ENTRIES = "in streams that move, consumer groups lose the pending entrie
 """An atomic migration rebuilds pending entries with XCLAIM, which skips these. MIGRATE keeps them."""
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class Weight:
     """The data of one primary.
 
@@ -115,7 +114,7 @@ def _phase(
     )
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class _Move:
     step: Step
     slots: SlotSet

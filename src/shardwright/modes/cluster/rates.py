@@ -8,14 +8,14 @@ most estimates are too high rather than too low. No timeout is derived from thes
 from __future__ import annotations
 
 from collections.abc import Mapping
+from dataclasses import dataclass
 from math import inf
 from types import MappingProxyType
 
-from shardwright.model.frozen import frozen
 from shardwright.model.plan import Until
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class Rate:
     """The speed of a move, per second: empty slots, small keys, and bytes of large keys.
 

@@ -3,11 +3,10 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from dataclasses import field
+from dataclasses import dataclass, field
 
 from shardwright.members.replication.stranded_replicas import stranded_replicas
 from shardwright.model.endpoint import NodeId
-from shardwright.model.frozen import frozen
 from shardwright.model.seat import Seat
 from shardwright.model.slots import ALL_SLOTS, SlotSet
 from shardwright.model.wire import Silence
@@ -15,7 +14,7 @@ from shardwright.modes.cluster.observation import Health, NodeView, Role
 from shardwright.server.fork_memory import Fork
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class NodeState:
     """One observed node.
 
@@ -63,7 +62,7 @@ class NodeState:
         return self.role is Role.PRIMARY and bool(self.knows) and not has_data
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class StrangerState:
     """A node that others list, but that gave no view.
 
@@ -101,7 +100,7 @@ class StrangerState:
         return self.health is Health.FAILED or not self.address
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class OpenSlot:
     """A slot that primaries mark as moving.
 
@@ -118,7 +117,7 @@ class OpenSlot:
     marked: tuple[Seat, ...] = ()
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class Dispute:
     """Slots that several nodes claim to own."""
 
@@ -126,7 +125,7 @@ class Dispute:
     claimants: tuple[Seat, ...]
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class ClusterState:
     """The current state of a cluster.
 

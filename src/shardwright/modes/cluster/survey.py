@@ -7,12 +7,11 @@ does among the servers. Each server belongs to the shard whose data it has accor
 from __future__ import annotations
 
 from collections.abc import Collection, Iterator, Mapping
-from dataclasses import replace
+from dataclasses import dataclass, replace
 
 from shardwright.members.replication.survey import Absence, Member, ServerAnswer, ShardSurvey, member_at
 from shardwright.model.disk import Disk, FailedReplica
 from shardwright.model.endpoint import NodeId, host_port
-from shardwright.model.frozen import frozen
 from shardwright.model.seat import Seat
 from shardwright.model.slots import SlotSet
 from shardwright.model.wire import Silence
@@ -26,7 +25,7 @@ _LAST_ANSWER_ERROR = 15.0
 """Seconds for which a node may have run after its last answer to a peer. Peers ask after half a node timeout."""
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class _NodeList:
     """The list of nodes of one server.
 
@@ -106,7 +105,7 @@ def _node_list(answer: ServerAnswer | Silence | None, disk: Disk) -> _NodeList |
     return _NodeList(myself, by_id, last_answers(text), running, disk.position.written if disk.position else 0.0)
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class _Cluster:
     lists: Mapping[Seat, _NodeList]
     members: Mapping[Seat, Member]

@@ -7,16 +7,15 @@ primary, which is used for new clusters.
 from __future__ import annotations
 
 from collections.abc import Collection, Iterator
-from dataclasses import replace
+from dataclasses import dataclass, replace
 
-from shardwright.model.frozen import frozen
 from shardwright.model.resize import NO_RESIZE, Resize
 from shardwright.model.seat import Seat
 from shardwright.model.server_modules import Module
 from shardwright.model.servers import HostSettings
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class Shard:
     """The members that share the same slots.
 
@@ -33,7 +32,7 @@ class Shard:
         return self.members[0]
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class Topology:
     """The wanted cluster.
 

@@ -6,13 +6,12 @@ Each use case is a module of `control`. It is imported only when it runs.
 from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Mapping, Sequence
-from dataclasses import replace
+from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING
 
 from shardwright.errors import PlanError
 from shardwright.members.replication.stale_plan import refuse_stale_plan
 from shardwright.members.replication.zones import primary_zone
-from shardwright.model.frozen import frozen
 from shardwright.model.option_words import ENVIRONMENT
 from shardwright.model.placement import PlacedServer, Placement
 from shardwright.model.plan import Hazard, Phase, Plan
@@ -42,7 +41,7 @@ if TYPE_CHECKING:
     from shardwright.modes.sentinel.control.run import PlanPreview, RunResult
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class SentinelMode:
     """One primary and its replicas, watched by Sentinels."""
 

@@ -6,12 +6,11 @@ Servers know each other only by address, so an address, ``(IP, port)``, is the o
 from __future__ import annotations
 
 from collections.abc import Collection, Mapping
-from dataclasses import field
+from dataclasses import dataclass, field
 
 from shardwright.members.replication.held_servers import is_held, is_unsynced
 from shardwright.members.replication.stranded_replicas import stranded_replicas
 from shardwright.model.endpoint import host_port
-from shardwright.model.frozen import frozen
 from shardwright.model.seat import Seat
 from shardwright.model.server_modules import ModuleState
 from shardwright.model.wire import Silence
@@ -26,7 +25,7 @@ RELEASED = ".leaving"
 _NO_HISTORY = frozenset({"", "0" * 40})
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class ServerView:
     """What one server reports about itself.
 
@@ -121,7 +120,7 @@ class ServerView:
         return self.at[1]
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class Known:
     """What one Sentinel knows about a replica or another Sentinel.
 
@@ -140,7 +139,7 @@ class Known:
     follows: Address | None = field(default=None, compare=False)
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class Watch:
     """What one Sentinel knows about the primary.
 
@@ -165,7 +164,7 @@ class Watch:
     hidden: int = 0
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class SentinelView:
     """What one Sentinel reports.
 
@@ -189,7 +188,7 @@ class SentinelView:
     as_redis: bool | None = None
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class State:
     """All servers and Sentinels at one moment.
 

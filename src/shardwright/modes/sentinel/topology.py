@@ -9,13 +9,12 @@ A standalone server is the smallest topology: one server, and no Sentinel.
 from __future__ import annotations
 
 from collections.abc import Collection, Mapping, Sequence
-from dataclasses import replace
+from dataclasses import dataclass, replace
 from types import MappingProxyType
 
 from shardwright.errors import Problem, SpecError
 from shardwright.members.replication.vanished_hosts import inventory_addresses
 from shardwright.members.settings.server_configuration import persistence_settings
-from shardwright.model.frozen import frozen
 from shardwright.model.process import beside
 from shardwright.model.resize import NO_RESIZE, Resize
 from shardwright.model.seat import Seat
@@ -56,7 +55,7 @@ FEW_REPLICAS: Mapping[str, str] = MappingProxyType({"min-replicas-to-write": "0"
 _ALIASES = {"min-slaves-to-write": "min-replicas-to-write", "min-slaves-max-lag": "min-replicas-max-lag"}
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class Topology:
     """What `cluster.yml` asks for.
 

@@ -3,11 +3,11 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Collection, Iterable, Mapping
+from dataclasses import dataclass
 
 from shardwright.adapters.bounded_stream import Connect
 from shardwright.errors import PlanError
 from shardwright.model.drill import DrillTarget
-from shardwright.model.frozen import frozen
 from shardwright.model.option_words import ENVIRONMENT
 from shardwright.model.report import Finding, Report
 from shardwright.model.seat import Seat
@@ -24,7 +24,7 @@ def _no_notes(told: Iterable[HostSummary], report: Report | None) -> Iterable[st
     return ()
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class HostsPlatform:
     """The hosts of one run.
 

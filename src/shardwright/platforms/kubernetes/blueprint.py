@@ -7,11 +7,10 @@ value until the servers are switched live.
 from __future__ import annotations
 
 from collections.abc import Collection, Mapping, Sequence
-from dataclasses import field, replace
+from dataclasses import dataclass, field, replace
 from textwrap import dedent, indent
 
 from shardwright.model.certificates import Certificates
-from shardwright.model.frozen import frozen
 from shardwright.model.process import Process
 from shardwright.platforms.guard_header import NewerGuard, newer_guard
 from shardwright.platforms.kubernetes.manifests import Manifest, manifests, public_configuration
@@ -31,7 +30,7 @@ from shardwright.spec.model import ClusterSpec
 GUARD = "guard.sh"
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class Blueprint:
     """Every manifest that a run compares or writes comes from here.
 

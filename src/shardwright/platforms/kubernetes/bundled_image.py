@@ -13,9 +13,9 @@ import hashlib
 import posixpath
 import re
 from collections.abc import Mapping, Sequence
+from dataclasses import dataclass
 
 from shardwright.errors import ApplyError
-from shardwright.model.frozen import frozen
 from shardwright.platforms.kubernetes.oci_archive import Entry, Image, image
 
 REGISTRY = "shardwright.invalid"
@@ -31,7 +31,7 @@ _ACCOUNTS = {
 }
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class EngineFiles:
     """The files of a bundle, for an image. Paths are relative to the bundle.
 
@@ -54,7 +54,7 @@ class EngineFiles:
     loader: str = ""
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class Surroundings:
     """The shell of an image. Paths are absolute.
 

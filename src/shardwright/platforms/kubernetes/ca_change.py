@@ -8,11 +8,11 @@ The pods delete their old files last: as long as any are left, the next run repe
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
+from dataclasses import dataclass
 from enum import StrEnum
 from hashlib import sha256
 
 from shardwright.model.certificates import PODS, Certificates
-from shardwright.model.frozen import frozen
 from shardwright.model.process import SERVER
 from shardwright.model.report import Finding, Severity
 from shardwright.model.wording import listed
@@ -32,7 +32,7 @@ class Handshake(StrEnum):
     SILENT = "silent"
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class FileSet:
     """One version of ``ca.crt``, ``tls.crt`` and ``tls.key``. `name` is their checksum, and `ca` the first as PEM."""
 
@@ -41,7 +41,7 @@ class FileSet:
     ca: str
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class ContainerFiles:
     """The sets of one container: the `earlier` ones that it has kept, and the one that is `mounted` now."""
 
@@ -64,7 +64,7 @@ class ContainerFiles:
         return f"the {self.container} of {self.pod}"
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class CaChange:
     """The plan of one change.
 

@@ -9,16 +9,15 @@ from __future__ import annotations
 import difflib
 import json
 from collections.abc import Iterator, Mapping
+from dataclasses import dataclass
 from typing import Any
-
-from shardwright.model.frozen import frozen
 
 _OF_THE_SERVER = frozenset({"managedFields", "resourceVersion", "generation", "creationTimestamp", "uid"})
 _LONGEST = 60
 _MASKED = "***"
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class FieldChange:
     """One field that differs: its path, its current value and the wanted one. A missing value is an empty text."""
 

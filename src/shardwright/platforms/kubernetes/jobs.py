@@ -3,10 +3,9 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
-from dataclasses import field
+from dataclasses import dataclass, field
 from datetime import datetime
 
-from shardwright.model.frozen import frozen
 from shardwright.platforms.kubernetes.pods import Object, container_statuses
 
 JOB = "shardwright/job"
@@ -15,7 +14,7 @@ OUT_OF_MEMORY = "OOMKilled"
 _STARTING = ("ContainerCreating", "PodInitializing")
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class Exit:
     """How a container has ended. `words` is its termination message; `at` is in seconds since 1970."""
 
@@ -25,7 +24,7 @@ class Exit:
     at: float
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class JobState:
     """One Job.
 

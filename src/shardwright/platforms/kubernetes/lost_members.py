@@ -4,11 +4,11 @@ from __future__ import annotations
 
 import math
 from collections.abc import Collection, Iterator, Mapping, Sequence
+from dataclasses import dataclass
 from datetime import UTC, datetime, timedelta
 
 from shardwright.errors import PlanError
 from shardwright.model.consent import missing_consent
-from shardwright.model.frozen import frozen
 from shardwright.model.hazard_kind import HazardKind
 from shardwright.model.plan import Hazard
 from shardwright.platforms.kubernetes.pods import Object, PodState
@@ -16,7 +16,7 @@ from shardwright.platforms.kubernetes.pods import Object, PodState
 OUT_OF_SERVICE = "node.kubernetes.io/out-of-service"
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class LostNode:
     """A node that runs no pods, as far as Kubernetes knows; or takes no new ones.
 
@@ -37,7 +37,7 @@ class LostNode:
     drained: bool = False
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class LostMember:
     """A member whose pod or volume is on a lost node.
 

@@ -9,12 +9,11 @@ from __future__ import annotations
 import json
 from base64 import b64encode
 from collections.abc import Iterator, Mapping, Sequence
-from dataclasses import asdict, replace
+from dataclasses import asdict, dataclass, replace
 from typing import Any
 
 from shardwright.engines import engine_of
 from shardwright.model.certificates import PODS, Certificates
-from shardwright.model.frozen import frozen
 from shardwright.model.process import Process
 from shardwright.platforms.kubernetes.containers import (
     CERTIFICATES,
@@ -55,7 +54,7 @@ LINGER = 3
 """Seconds that a pod still serves after it has left its Service. Each kube-proxy sends it clients for a second or two."""
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class Manifest:
     """One Kubernetes object.
 

@@ -3,9 +3,8 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from dataclasses import replace
+from dataclasses import dataclass, replace
 
-from shardwright.model.frozen import frozen
 from shardwright.model.report import Finding
 from shardwright.platforms.kubernetes.manifests import pod_labels
 from shardwright.platforms.kubernetes.network_policy import egress_policy, fitted, isolating, unnamed_clients
@@ -17,7 +16,7 @@ from shardwright.spec.model import ClusterSpec
 KIND = "NetworkPolicy"
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class NamespacePolicies:
     """What a run has found out before it wrote anything.
 

@@ -9,11 +9,10 @@ from __future__ import annotations
 import base64
 import gzip
 from collections.abc import Callable, Iterable, Iterator, Mapping
-from dataclasses import field
+from dataclasses import dataclass, field
 from importlib.resources import files
 from shlex import quote
 
-from shardwright.model.frozen import frozen
 from shardwright.model.report import Finding, Severity
 from shardwright.spec.model import ClusterSpec
 
@@ -21,7 +20,7 @@ SKEW = 5.0
 """Largest allowed clock difference in seconds. Soon after that, certificates and tokens are rejected."""
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class NodeImage:
     """The image that nodes must have. It is only built if a node lacks it, or if the nodes differ.
 
@@ -40,7 +39,7 @@ class NodeImage:
     digest: Callable[[], str] = field(repr=False)
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class NodeState:
     """The result of checking a node.
 
@@ -67,7 +66,7 @@ class NodeState:
     silent: str
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class Lack:
     """Something that a node lacks: the function in `node.sh` that adds it, and a short description."""
 

@@ -7,12 +7,11 @@ from __future__ import annotations
 
 import json
 from collections.abc import Iterable, Iterator, Mapping
-from dataclasses import replace
+from dataclasses import dataclass, replace
 from typing import Any
 
 from shardwright.errors import ShardwrightError, merged
 from shardwright.model.drift import Drift, Fix, Truth
-from shardwright.model.frozen import frozen
 from shardwright.model.option_words import ENVIRONMENT
 from shardwright.platforms.kubernetes.differences import FieldChange
 from shardwright.platforms.kubernetes.manifests import Manifest
@@ -26,7 +25,7 @@ UNPROTECTED = FieldChange("protection from pruning", "off", "on")
 _SIZE, _CLASS = "size of volumes", "class of new volumes"
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class ObjectChange:
     """One object that differs.
 
@@ -62,7 +61,7 @@ class ObjectChange:
         return f"change {self.manifest}: {'; '.join(map(str, self.fields))}"
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class DryRun:
     """The API server's answer to one manifest.
 

@@ -13,16 +13,15 @@ import json
 import posixpath
 import tarfile
 from collections.abc import Iterable, Mapping, Sequence
+from dataclasses import dataclass
 from typing import Any
-
-from shardwright.model.frozen import frozen
 
 ARCHITECTURES = {"x86_64": "amd64", "aarch64": "arm64"}
 """CPU architectures: the name that the machine uses, and the one in images."""
 _KIND = "application/vnd.oci.image"
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class Entry:
     """A file, directory or symbolic link in an image. Root owns all of them.
 
@@ -39,7 +38,7 @@ class Entry:
     link: str = ""
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class Image:
     """An image, or an index of images.
 

@@ -12,10 +12,9 @@ So a server may restart at any moment: its file, old or new, has each password t
 from __future__ import annotations
 
 from collections.abc import Mapping
-from dataclasses import replace
+from dataclasses import dataclass, replace
 
 from shardwright.model.auth_state import DEFAULT
-from shardwright.model.frozen import frozen
 from shardwright.model.secret import Secret
 from shardwright.server.accounts import hash_of
 from shardwright.server.config_lines import values_of
@@ -24,7 +23,7 @@ from shardwright.spec.model import Security, UserSpec
 _LONG_AGO = 0
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class OldPassword:
     """A replaced password. `since` is when its time began, in Unix seconds; None before that."""
 
@@ -36,7 +35,7 @@ class OldPassword:
         return self.since is not None and self.since <= cutoff
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class PasswordHistory:
     """The passwords of one user. A `cutoff` is the present, less the time for which old passwords stay valid.
 

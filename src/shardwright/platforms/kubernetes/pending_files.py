@@ -7,10 +7,9 @@ All pods share `server.conf`. So a pod that is to start with newer settings than
 from __future__ import annotations
 
 from collections.abc import Mapping
-from dataclasses import field, replace
+from dataclasses import dataclass, field, replace
 
 from shardwright.engines import VersionRange, engine_of
-from shardwright.model.frozen import frozen
 from shardwright.platforms.kubernetes.image_change import version_of_image
 from shardwright.platforms.kubernetes.pod_names import is_serverless, pods_of
 from shardwright.server.pending_settings import FileChange
@@ -19,7 +18,7 @@ from shardwright.spec.model import ClusterSpec
 SHARED = "server.conf"
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class PendingFiles:
     """How far a deploy has come with the settings.
 

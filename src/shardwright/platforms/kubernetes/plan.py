@@ -8,11 +8,10 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Collection, Mapping, Sequence
-from dataclasses import field, replace
+from dataclasses import dataclass, field, replace
 
 from shardwright.errors import PlanError, ShardwrightError
 from shardwright.model.consent import require_allowed
-from shardwright.model.frozen import frozen
 from shardwright.model.refusals import collected
 from shardwright.model.report import Finding
 from shardwright.platforms.kubernetes.blueprint import Blueprint, way_back
@@ -58,7 +57,7 @@ from shardwright.server.restore_access import is_restoring
 from shardwright.spec.model import ClusterSpec
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class Rollout:
     """The plan of a deploy, up to the point where all pods run.
 

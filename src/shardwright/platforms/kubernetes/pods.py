@@ -4,10 +4,9 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterable, Iterator, Mapping
-from dataclasses import replace
+from dataclasses import dataclass, replace
 from typing import Any
 
-from shardwright.model.frozen import frozen
 from shardwright.model.option_words import DEPLOY_LINE
 from shardwright.model.process import SERVER
 from shardwright.platforms.kubernetes.pod_names import SENTINEL, is_serverless
@@ -79,7 +78,7 @@ _ENGINE_IMAGE = re.compile(r"(^|/)(redis|valkey)(-cluster|-stack-server|-bundle)
 _MOUNT = re.compile(r"Mounting arguments:.* (?P<source>\S+) \S+\nOutput: (?P<output>.+)", re.DOTALL)
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class StoppedContainer:
     """A container beside the server that does not run. `reason` and `words` are as in `PodState`."""
 
@@ -91,7 +90,7 @@ class StoppedContainer:
         return ": ".join(filter(None, (f"its {self.name} does not run", self.reason, " ".join(self.words.split()))))
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class PodState:
     """The state of one pod.
 

@@ -8,12 +8,11 @@ from __future__ import annotations
 import json
 from base64 import b64encode
 from collections.abc import Collection, Mapping, Sequence
-from dataclasses import field, replace
+from dataclasses import dataclass, field, replace
 from typing import Any
 
 from shardwright.errors import ShardwrightError
 from shardwright.model.consent import asks_for
-from shardwright.model.frozen import frozen
 from shardwright.model.hazard_kind import HazardKind
 from shardwright.model.refusals import leave_servers_in_reach
 from shardwright.platforms.kubernetes.blueprint import Blueprint
@@ -33,7 +32,7 @@ _OUT_OF_REACH = {"tls-changed", "tls-other-ca", "pod-port-changed", "volumes-cha
 """After these, the run would look for the servers or their data in the wrong place."""
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class Repairs:
     """Those that need no consent.
 

@@ -3,10 +3,9 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping, Sequence
-from dataclasses import field
+from dataclasses import dataclass, field
 
 from shardwright.engines import Version
-from shardwright.model.frozen import frozen
 from shardwright.platforms.kubernetes.lost_members import LostMember
 from shardwright.platforms.kubernetes.manifests import Manifest
 from shardwright.platforms.kubernetes.object_changes import DryRun, ObjectChange
@@ -15,7 +14,7 @@ from shardwright.platforms.kubernetes.pending_files import SHARED
 from shardwright.platforms.kubernetes.pods import Object, PodState
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class Snapshot:
     """The first seven fields are enough for a blueprint. The others are read for a plan, if they matter to it.
 

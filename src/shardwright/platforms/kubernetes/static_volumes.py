@@ -8,14 +8,14 @@ from __future__ import annotations
 
 import posixpath
 from collections.abc import Iterator, Mapping
+from dataclasses import dataclass
 
-from shardwright.model.frozen import frozen
 from shardwright.platforms.kubernetes.pod_names import declared_names, pod_names, pods_of
 from shardwright.spec.model import ClusterSpec, Domain, HostSpec
 from shardwright.spec.model.policies import USER
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class StaticVolume:
     """One PersistentVolume.
 

@@ -7,9 +7,9 @@ their class until the wanted one is known to work: a member has a volume of it, 
 from __future__ import annotations
 
 from collections.abc import Collection, Iterator, Mapping
+from dataclasses import dataclass
 
 from shardwright.model.drift import Drift, Fix, Truth
-from shardwright.model.frozen import frozen
 from shardwright.model.report import Finding, Severity
 from shardwright.model.wording import count
 from shardwright.platforms.kubernetes.pod_names import declared_seats, pods_of
@@ -21,7 +21,7 @@ TRIED = "shardwright/tried-class"
 _PAGE = "shardwright explain storage-class"
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class VolumeClasses:
     """The StorageClasses of a cluster. An empty name stands for the default class.
 

@@ -9,19 +9,19 @@ from __future__ import annotations
 
 import tomllib
 from collections.abc import Iterable, Iterator, Mapping
+from dataclasses import dataclass
 from functools import cache
 from importlib.resources import files
 from types import MappingProxyType
 from typing import Any
 
 from shardwright.errors import Problem, SpecError
-from shardwright.model.frozen import frozen
 
 _LEVELS = ("host", "rack", "zone")
 _NAMES: dict[type, str] = {str: "text", dict: "a table", list: "a list of tables"}
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class Entry:
     """What a code means, where and why it occurs, and what to do. Whole sentences, except `where`.
 

@@ -12,9 +12,9 @@ import subprocess
 import time
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
+from dataclasses import dataclass
 from pathlib import Path
 
-from shardwright.model.frozen import frozen
 from shardwright.spec.local_files.file_access import start_failure
 
 SECONDS = 60
@@ -25,7 +25,7 @@ _QUOTED_ERRORS = 1_000
 _POLL_SECONDS = 0.05
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class Failure:
     """Why a command gave no password. It never contains the command's stdout or its arguments."""
 

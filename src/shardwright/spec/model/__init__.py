@@ -6,7 +6,7 @@ Knows nothing of YAML or line numbers: the loader (`spec.load`) does. Version ra
 
 from __future__ import annotations
 
-from dataclasses import field, replace
+from dataclasses import dataclass, field, replace
 from enum import StrEnum
 from pathlib import PurePosixPath
 from typing import Any
@@ -14,7 +14,6 @@ from typing import Any
 from shardwright.engines.acl_roles import DISPENSABLE, Role
 from shardwright.engines.reserved_directives import PER_SERVER
 from shardwright.model.auth_state import DEFAULT, MEMBER_PREFIX, NO_PASSWORD, STAND_IN
-from shardwright.model.frozen import frozen
 from shardwright.model.login import Login
 from shardwright.model.masking import MASK
 from shardwright.model.secret import Secret
@@ -113,7 +112,7 @@ class Domain(StrEnum):
     ZONE = "zone"
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class EngineChoice:
     """Product, version range as written (``"any"``, ``"7.0"``, ``">=8,<9"``), and the path of a bundle, if given."""
 
@@ -132,7 +131,7 @@ class EngineChoice:
         return self.product is Product.BUNDLED or self.bundle is not None
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class Ssh:
     """How to log in to a host. Where a field is None, the user's ssh configuration decides.
 
@@ -150,7 +149,7 @@ class Ssh:
     config: str | None = None
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class HostSpec:
     """One machine that runs `len(ports)` servers.
 
@@ -204,7 +203,7 @@ HOURLY_SAVE = ((3600, 1),)
 """The default beside an append-only file. A start loads no snapshot then, but each one writes all data."""
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class Persistence:
     """What survives a restart.
 
@@ -216,7 +215,7 @@ class Persistence:
     save: tuple[tuple[int, int], ...] = HOURLY_SAVE
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class UserSpec:
     """One user of the servers. They accept `previous` as well as `password`, and reject `retired`.
 
@@ -263,7 +262,7 @@ class UserSpec:
         return tuple(Login(secret, self.name) for secret in given if secret is not None)
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class Security:
     """Who may log in to the servers, and which users shardwright and the replicas log in as.
 
@@ -403,7 +402,7 @@ class Security:
         return next((user for user in self.others if user.role is role and user.valid), usual)
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class Paths:
     """Absolute directories on the hosts. The loader sets defaults that suit the service manager."""
 
@@ -421,7 +420,7 @@ class Access(StrEnum):
     DIRECT = "direct"
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class StorageClass:
     """A StorageClass that shardwright creates for a cluster; the fields are those of Kubernetes."""
 
@@ -440,7 +439,7 @@ class StorageClass:
         return self.on_nfs and dict(self.parameters).get("mountPermissions") == "0777"
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class NfsExport:
     """A directory on an NFS server. It has one subdirectory for each pod, named after the pod.
 
@@ -454,7 +453,7 @@ class NfsExport:
     host: HostSpec | None = None
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class KubernetesSpec:
     """Where the pods of a cluster run, and their settings.
 
@@ -539,7 +538,7 @@ class KubernetesSpec:
         return pod_security(self.security, owns_volumes=not (self.made_class and self.made_class.open_to_all))
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class SentinelSpec:
     """The Sentinels of a deployment.
 
@@ -562,7 +561,7 @@ class SentinelSpec:
     port_offset: int = SENTINEL_OFFSET
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class OwnMemory:
     """The bytes that one server may use at most, and those that are reserved for it; 0 for none."""
 
@@ -570,7 +569,7 @@ class OwnMemory:
     request: int
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class ClusterSpec:
     """All that the operator wants of one environment.
 

@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
+from dataclasses import dataclass
 from enum import StrEnum
 
 from shardwright.model.backup_place import Place, read_place
-from shardwright.model.frozen import frozen
 
 
 class Period(StrEnum):
@@ -26,7 +26,7 @@ class Period(StrEnum):
         return self.seconds * 3 // 2
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class BackupSchedule:
     """When backups are made and tested.
 

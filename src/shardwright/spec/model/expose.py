@@ -2,11 +2,11 @@
 
 from __future__ import annotations
 
+from dataclasses import dataclass
 from enum import StrEnum
 from typing import NamedTuple
 
 from shardwright.model.endpoint import host_port
-from shardwright.model.frozen import frozen
 
 POD = "{pod}"
 """Stands for the name of a pod in `hostname` and in annotations."""
@@ -43,7 +43,7 @@ class OuterAddress(NamedTuple):
         return host_port(self.host, self.port)
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class Expose:
     """The Services for clients outside Kubernetes.
 

@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
-from shardwright.model.frozen import frozen
+from dataclasses import dataclass
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class FirewallSpec:
     """IP addresses and networks, in their normal form.
 

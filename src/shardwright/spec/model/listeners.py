@@ -7,15 +7,14 @@ server does not start if two of its addresses overlap.
 from __future__ import annotations
 
 from collections.abc import Iterable
+from dataclasses import dataclass
 from ipaddress import IPv4Address, IPv6Address, ip_address
-
-from shardwright.model.frozen import frozen
 
 SOCKET_SETTINGS = ("unixsocket", "unixsocketperm", "unixsocketgroup")
 _NAMES = {"*": "0.0.0.0", "::*": "::", "localhost": "127.0.0.1"}  # noqa: S104 - only if the user writes it
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class Listener:
     """One address. If it is `optional`, a server also starts on a host that lacks it."""
 
@@ -41,7 +40,7 @@ class Listener:
         return f"-{self.ip}" if self.optional else str(self.ip)
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class Listeners:
     """The addresses on which servers and Sentinels listen beside that of their host."""
 

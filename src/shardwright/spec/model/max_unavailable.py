@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
-from shardwright.model.frozen import frozen
+from dataclasses import dataclass
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class MaxUnavailable:
     """A `number` of hosts or pods; or, unless it is 0, a `percent` of all."""
 

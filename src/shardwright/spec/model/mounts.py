@@ -2,15 +2,14 @@
 
 from __future__ import annotations
 
+from dataclasses import dataclass
 from enum import StrEnum
-
-from shardwright.model.frozen import frozen
 
 NFS_OPTIONS = "nfsvers=4.1,hard,timeo=600,retrans=2,noresvport,noatime,nconnect=1,nosuid,nodev,noexec"
 """Default options of NFS mounts. With `hard`, a server waits for the file server instead of losing a write."""
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class MountSpec:
     """A file system to mount on every host before the servers start. `{host}` in `source` is the host's name."""
 

@@ -6,10 +6,8 @@ Parts that Kubernetes defines are JSON text, so that a spec stays hashable.
 from __future__ import annotations
 
 import json
-from dataclasses import field
+from dataclasses import dataclass, field
 from typing import Any
-
-from shardwright.model.frozen import frozen
 
 USER = 999
 """The user and group of the servers in the official images."""
@@ -18,7 +16,7 @@ EVERYONE = "null"
 NOBODY = "[]"
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class NetworkRules:
     """Who may connect to the pods, and where they may connect to. An empty text means that `cluster.yml` does not say.
 
@@ -33,7 +31,7 @@ class NetworkRules:
     egress: str = ""
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class Patch:
     """A strategic merge patch.
 

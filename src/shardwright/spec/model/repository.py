@@ -2,11 +2,12 @@
 
 from __future__ import annotations
 
-from shardwright.model.frozen import frozen
+from dataclasses import dataclass
+
 from shardwright.model.signing_keys import SigningKeys
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class Channel:
     """A repository for one package manager. The addresses and `suite` may have placeholders for the host's system.
 
@@ -20,7 +21,7 @@ class Channel:
     component: str = ""
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class Repository:
     """Where the engine's packages come from. `name` is the short name of a maker, or empty."""
 

@@ -2,9 +2,8 @@
 
 from __future__ import annotations
 
+from dataclasses import dataclass
 from enum import StrEnum
-
-from shardwright.model.frozen import frozen
 
 EXPORTER = "/usr/bin/prometheus-redis-exporter"
 HAPROXY = "/usr/sbin/haproxy"
@@ -25,7 +24,7 @@ class Listen(StrEnum):
     HOST = "host"
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class Sidecar:
     """A program that runs beside each server.
 

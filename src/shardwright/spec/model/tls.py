@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
+from dataclasses import dataclass
 from enum import StrEnum
 
-from shardwright.model.frozen import frozen
 from shardwright.model.secret import Secret
 
 CLIENT = "client"
@@ -19,7 +19,7 @@ class AuthClients(StrEnum):
     NO = "no"
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class Tls:
     """Encrypted connections. Paths are on the control machine.
 

@@ -9,12 +9,12 @@ from __future__ import annotations
 import re
 import tomllib
 from collections.abc import Iterator
+from dataclasses import dataclass
 from functools import cache
 from importlib.resources import files
 
 from shardwright.engines import OWNED, owner, tables
 from shardwright.engines.reserved_directives import advice
-from shardwright.model.frozen import frozen
 from shardwright.spec.schema.sections import Place, fields_at, place_text, sections
 from shardwright.spec.values.names import closest, nearest
 
@@ -24,7 +24,7 @@ _OF_HOSTS = ("hosts", "ssh", "storage", "mounts", "paths", "firewall")
 _SETTINGS: Place = ("settings",)
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class Synonym:
     """An entry of `synonyms.toml`, which explains the attributes."""
 

@@ -11,8 +11,7 @@ from __future__ import annotations
 
 import difflib
 import re
-
-from shardwright.model.frozen import frozen
+from dataclasses import dataclass
 
 _SECRET = re.compile(r"pass|secret|token|requirepass|auth", re.IGNORECASE)
 _SECRET_FIELDS = ("password", "previous", "retired", "env", "file", "secret", "command", "open")
@@ -35,7 +34,7 @@ _LONGEST_NUMBER = 100
 """Longer scalars are text. Some of the patterns above need quadratic time."""
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class Read:
     """The value of a scalar. If `wanted` is not empty, the scalar is rejected and `value` is its text."""
 

@@ -2,16 +2,16 @@
 
 from __future__ import annotations
 
+from dataclasses import dataclass
 from enum import StrEnum
 from typing import Generic, TypeVar
 
-from shardwright.model.frozen import frozen
 from shardwright.spec.values.names import nearest, quoted, refuse
 
 E = TypeVar("E", bound=StrEnum)
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class Words(Generic[E]):
     """Accepts the values of an enumeration."""
 
@@ -34,7 +34,7 @@ def word(kind: type[E]) -> Words[E]:
     return Words(kind)
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class Between:
     """Accepts whole numbers from `low` to `high`."""
 

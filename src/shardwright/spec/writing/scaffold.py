@@ -10,12 +10,11 @@ import json
 import os
 import re
 from collections.abc import Sequence
-from dataclasses import field
+from dataclasses import dataclass, field
 from pathlib import Path
 
 from shardwright.engines.known_modules import KNOWN
 from shardwright.errors import Problem, SpecError
-from shardwright.model.frozen import frozen
 from shardwright.spec.checks.addresses import LookUp
 from shardwright.spec.failure_domains import room
 from shardwright.spec.load import loads
@@ -48,7 +47,7 @@ globals().update(load_inventory(__file__))
 '''
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class FoundHost:
     """A host: name, address, zone if known, target of ssh if not the default, and other fields as in the spec."""
 

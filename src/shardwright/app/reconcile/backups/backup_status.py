@@ -7,13 +7,12 @@ from __future__ import annotations
 
 import json
 from collections.abc import Iterator, Sequence
-from dataclasses import replace
+from dataclasses import dataclass, replace
 
 from shardwright.app.reconcile.backups.job_failure import START_LIMIT, failure_of
 from shardwright.backups import freshness
 from shardwright.backups.freshness import DrillRecord, Freshness
 from shardwright.backups.job_result import JobResult, read_result
-from shardwright.model.frozen import frozen
 from shardwright.model.report import Finding, Severity
 from shardwright.platforms.kubernetes.jobs import JobState
 from shardwright.spec.model.backup_schedule import BackupSchedule
@@ -25,7 +24,7 @@ LISTS = "list"
 """The container that looks at the place after a backup or a drill."""
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class Listing:
     """What a job has found in a place, or why it could not look. `at` is in seconds since 1970."""
 
@@ -64,7 +63,7 @@ def _unreported(job: JobState) -> JobResult:
     return JobResult((Finding("backup-job-failed", Severity.ERROR, job.name, text, "see the log of that container"),))
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class BackupStatus:
     """The backups of one cluster.
 

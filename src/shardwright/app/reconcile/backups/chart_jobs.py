@@ -3,17 +3,16 @@
 from __future__ import annotations
 
 import json
-from dataclasses import field
+from dataclasses import dataclass, field
 from pathlib import Path
 
 from shardwright.errors import PlanError
-from shardwright.model.frozen import frozen
 from shardwright.platforms.kubernetes.control.client.api import Object
 
 FORMAT = 1
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class ChartJobs:
     """What the values say about backups and the restore.
 

@@ -11,6 +11,7 @@ import json
 import math
 from collections.abc import Collection
 from copy import deepcopy
+from dataclasses import dataclass
 
 from shardwright.app.environment import Environment
 from shardwright.app.reconcile.backups.chart_jobs import ChartJobs
@@ -20,7 +21,6 @@ from shardwright.backups.job_result import JobResult, read_result
 from shardwright.backups.restore_record import newest_record
 from shardwright.errors import ApplyError, PlanError, ShardwrightError
 from shardwright.model.backup_place import cluster_of
-from shardwright.model.frozen import frozen
 from shardwright.model.hazard_kind import HazardKind
 from shardwright.model.progress import Progress
 from shardwright.platforms.kubernetes.control.client.api import Api, Object
@@ -41,7 +41,7 @@ _INPUTS = "shardwright/inputs"
 _NO_BACKUP = ("backup-incomplete", "backups-unreadable")
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class FirstRestore:
     """The restore before one deploy. `allowed` are the consents of that deploy."""
 

@@ -6,13 +6,13 @@ Their keys have a reserved prefix and a TTL, and are deleted at the end.
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Mapping, Sequence
+from dataclasses import dataclass
 from typing import Protocol
 
 from shardwright.members.drills.control.write_accounting import Writer
 from shardwright.members.drills.findings import LEAST_WRITES
 from shardwright.members.replication.control.save_files import WaitContext
 from shardwright.model.drill import DrillTarget, ShardWrites
-from shardwright.model.frozen import frozen
 from shardwright.model.progress import reporting
 from shardwright.model.seat import Seat
 from shardwright.model.wire import Command, ReplyError, Silence
@@ -47,7 +47,7 @@ class DrillContext(WaitContext, Protocol):
         """Fails if the run has lost its lock."""
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class Recovery:
     """How the deployment got through a fault.
 

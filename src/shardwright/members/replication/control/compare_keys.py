@@ -36,7 +36,6 @@ from shardwright.members.replication.control.key_digests import (
     summaries,
     weighing,
 )
-from shardwright.model.frozen import frozen
 from shardwright.model.seat import Seat
 from shardwright.model.wire import Command, Reply, ReplyError, Silence
 from shardwright.ports import Clock, Transport
@@ -62,7 +61,7 @@ class ComparisonError(Exception):
     """The comparison can't go on. The text says why."""
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class Difference:
     """A key that differs, and how, in words."""
 

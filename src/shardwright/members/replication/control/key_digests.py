@@ -9,10 +9,10 @@ of an element before it is read. So a collection is weighed first, and is read o
 from __future__ import annotations
 
 from collections.abc import Sequence
+from dataclasses import dataclass
 from functools import cache
 from importlib.resources import files
 
-from shardwright.model.frozen import frozen
 from shardwright.model.wire import Command, Reply
 from shardwright.model.wording import count, size
 from shardwright.server.replies import parse_settings
@@ -30,7 +30,7 @@ _BEST_COMPRESSION = 88
 """LZF needs at least 3 bytes for 264."""
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class KeySummary:
     """One line of the reply to `summaries`.
 

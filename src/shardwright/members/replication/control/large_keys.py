@@ -16,7 +16,6 @@ from dataclasses import dataclass, field, replace
 from itertools import takewhile
 
 from shardwright.members.replication.control.distance import with_breaks, without_breaks
-from shardwright.model.frozen import frozen
 from shardwright.model.option_words import ENVIRONMENT
 from shardwright.model.progress import Progress, reporting
 from shardwright.model.report import Finding, Severity
@@ -58,7 +57,7 @@ return {cursor, suspects, #keys - #suspects}
 """Replies as SCAN does, but without the small keys. Their number follows."""
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class SizeLimit:
     """From so many `bytes` on, a key is too large. `harm` says what happens then, and `remedy` how to raise the limit."""
 
@@ -67,7 +66,7 @@ class SizeLimit:
     remedy: str = ""
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class LargeKey:
     """A key with its type, and its estimated `memory` in bytes. `elements` is 0 unless it is a hash or a (sorted) set."""
 

@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 from collections.abc import Collection
+from dataclasses import dataclass
 
-from shardwright.model.frozen import frozen
 from shardwright.model.seat import Seat
 from shardwright.model.wire import Silence
 from shardwright.ports import Transport
@@ -13,7 +13,7 @@ from shardwright.server.replies import parse_fields, product_of, text_of
 TIMEOUT = 3.0
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class RunningEngine:
     """An `ObservedEngine`."""
 

@@ -6,10 +6,10 @@ Only one server per host saves at a time, because each needs extra memory for th
 from __future__ import annotations
 
 from collections.abc import Collection, Mapping, Sequence
+from dataclasses import dataclass
 from typing import Protocol
 
 from shardwright.members.replication.control.server_work import ServerWork
-from shardwright.model.frozen import frozen
 from shardwright.model.plan import Phase
 from shardwright.model.progress import Progress
 from shardwright.model.seat import Seat
@@ -47,7 +47,7 @@ class WaitContext(Protocol):
         """Is told about the progress."""
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class _File:
     """A kind of file: the command that writes a new one, and the fields of `INFO persistence` that show the progress.
 

@@ -34,7 +34,6 @@ from shardwright.members.security.password_phases import (
 from shardwright.model.auth_state import REPLICA, STAND_IN, AuthState, identity_in
 from shardwright.model.consent import missing_consent
 from shardwright.model.endpoint import Endpoint
-from shardwright.model.frozen import frozen
 from shardwright.model.hazard_kind import HazardKind
 from shardwright.model.login import Login
 from shardwright.model.option_words import ENVIRONMENT
@@ -68,7 +67,7 @@ _ABSENT = "refused"
 """The connection was refused, so no server runs there. It reads its file when it starts."""
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class Survey:
     """The users and passwords of each server, the login that worked there, and why other servers did not answer."""
 

@@ -8,6 +8,7 @@ and are deleted at the end.
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Mapping, Sequence
+from dataclasses import dataclass
 
 from shardwright.errors import ShardwrightError
 from shardwright.members.drills.control.write_accounting import Client, Writer
@@ -17,7 +18,6 @@ from shardwright.members.replication.control.await_saved import await_saved, awa
 from shardwright.members.replication.older_replicas import refuse_stranding_drill
 from shardwright.members.run_context import RunContext
 from shardwright.model.drill import DrillKind, DrillOutcome, DrillTarget, ShardWrites
-from shardwright.model.frozen import frozen
 from shardwright.model.plan import Failover, Phase, Until
 from shardwright.model.report import Finding
 from shardwright.model.seat import Seat
@@ -37,7 +37,7 @@ from shardwright.modes.cluster.topology import Shard, Topology
 from shardwright.ports import Fault, Load
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class Drill:
     """The fault to cause, and the tools for it.
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterable
+from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
 from shardwright.members.replication.control.compare_replicas import (
@@ -14,7 +15,6 @@ from shardwright.members.security.control.read_users import old_password_finding
 from shardwright.members.security.password_findings import standing_findings
 from shardwright.members.settings.control.monitor_clients import monitor_findings
 from shardwright.members.settings.restart_needs import outdated_findings
-from shardwright.model.frozen import frozen
 from shardwright.model.plan import Phase, worded
 from shardwright.model.progress import reporting
 from shardwright.model.report import Finding, Report
@@ -35,7 +35,7 @@ if TYPE_CHECKING:
     from shardwright.modes.cluster.control.converge import Outcome
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class RunResult:
     """The result of a run.
 

@@ -6,7 +6,7 @@ This module knows neither hosts nor pods. The caller passes in its own findings 
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Sequence
-from dataclasses import replace
+from dataclasses import dataclass, replace
 
 from shardwright.errors import ShardwrightError
 from shardwright.members.replication.control.await_saved import await_saved_for_proof
@@ -22,7 +22,6 @@ from shardwright.members.run_context import RunContext
 from shardwright.members.security.control.password_rotation import refused
 from shardwright.members.settings.control.module_data import refuse_module_removal
 from shardwright.members.settings.restart_needs import outdated_findings
-from shardwright.model.frozen import frozen
 from shardwright.model.plan import Configure, Failover, Forget, Phase, Plan, Restart, Until, steps_of
 from shardwright.model.price import Price
 from shardwright.model.report import Finding, Severity
@@ -60,7 +59,7 @@ BAN = 70.0
 """Seconds after which a forgotten node could come back: the servers refuse it for 60 s, plus a margin."""
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class PlanPreview:
     """A plan that is only shown, with its cost and the basis that it was made from."""
 

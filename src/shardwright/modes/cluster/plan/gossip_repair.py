@@ -12,11 +12,10 @@ is the same, but it can take many node timeouts.
 from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
-from dataclasses import replace
+from dataclasses import dataclass, replace
 from itertools import islice
 
 from shardwright.model.endpoint import NodeId
-from shardwright.model.frozen import frozen
 from shardwright.model.plan import Configure, Failover, Meet, Phase, PhaseKind, Replicate, Step
 from shardwright.model.seat import Seat
 from shardwright.model.slot_steps import MigrateSlots
@@ -42,7 +41,7 @@ Views = Mapping[Seat, Sequence[PeerView]]
 """The known peers that each node lists."""
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class ExpectedNode:
     """What a node should look like to others: its seat, its primary, a mask of its slots, and its IP and bus port."""
 
@@ -55,7 +54,7 @@ class ExpectedNode:
 Truth = Mapping[NodeId, ExpectedNode]
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class Stall:
     """What a stalled wait has observed.
 

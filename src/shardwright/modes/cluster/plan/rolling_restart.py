@@ -14,6 +14,7 @@ Each phase ends when its servers are back and have caught up.
 from __future__ import annotations
 
 from collections.abc import Collection, Iterator, Mapping, Sequence
+from dataclasses import dataclass
 
 from shardwright.members.replication.downtime import LEAVE_RUNNING, hazards_without_successor, write_pause_hazard
 from shardwright.members.replication.hand_over import Candidate, successor
@@ -23,7 +24,6 @@ from shardwright.members.replication.sync_memory import require_sync_memory
 from shardwright.members.replication.takeover import may_have_foreign_commands
 from shardwright.members.replication.waves import WaveLimits, wave_size
 from shardwright.members.settings.restart_needs import needs_rewrite, require_upgrade_path
-from shardwright.model.frozen import frozen
 from shardwright.model.plan import Failover, Hazard, Phase, Restart, Until
 from shardwright.model.seat import Seat
 from shardwright.model.wording import count
@@ -36,7 +36,7 @@ from shardwright.server.limits import replicas_to_write
 from shardwright.server.running_settings import table_of
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class RollingRestart:
     """The phases, their hazards, and the primary of each shard after them."""
 

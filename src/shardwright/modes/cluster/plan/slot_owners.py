@@ -7,10 +7,10 @@ an owner fill each shard up to its quota, in the order of the shards. So a new c
 from __future__ import annotations
 
 from collections.abc import Collection, Iterator, Mapping
+from dataclasses import dataclass
 from types import MappingProxyType
 
 from shardwright.errors import PlanError
-from shardwright.model.frozen import frozen
 from shardwright.model.option_words import ENVIRONMENT
 from shardwright.model.seat import Seat
 from shardwright.model.slots import SlotSet
@@ -20,7 +20,7 @@ from shardwright.modes.cluster.state import ClusterState
 from shardwright.modes.cluster.topology import Shard, Topology
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class Assignment:
     """The primary of each shard, by shard name, and the slots that primaries will get, by seat."""
 

@@ -9,7 +9,7 @@ from __future__ import annotations
 
 from collections import defaultdict
 from collections.abc import Mapping
-from dataclasses import replace
+from dataclasses import dataclass, replace
 
 from shardwright.errors import ApplyError
 from shardwright.interrupts import postponed
@@ -30,7 +30,6 @@ from shardwright.members.settings.control.watch_first_server import SettingsTria
 from shardwright.members.settings.evictions import shrink_phase
 from shardwright.members.settings.leftovers import leftovers
 from shardwright.model.endpoint import host_port
-from shardwright.model.frozen import frozen
 from shardwright.model.plan import Configure, Failover, Phase, Restart, Shutdown, Step, Until
 from shardwright.model.progress import PhaseProgress
 from shardwright.model.seat import Seat
@@ -54,7 +53,7 @@ _MENDED_BY_START = (RefusalReason.IMMUTABLE, RefusalReason.TOO_FEW_FILES)
 SHOWN = 6
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class PhaseRunner:
     """Carries out phases of plans for `topology`. `known` has what the hosts reported about the server processes.
 

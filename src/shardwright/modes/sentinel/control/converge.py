@@ -7,7 +7,7 @@ wait has a time limit.
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Mapping
-from dataclasses import replace
+from dataclasses import dataclass, replace
 from itertools import count
 
 from shardwright.errors import ApplyError
@@ -27,7 +27,6 @@ from shardwright.members.replication.stranded_replicas import RELINK_LIMIT
 from shardwright.members.run_context import RunContext
 from shardwright.members.settings.control.module_data import refuse_restart_without_modules
 from shardwright.members.settings.restart_needs import refuse_upgrade_path
-from shardwright.model.frozen import frozen
 from shardwright.model.hazard_kind import HazardKind
 from shardwright.model.plan import Failover, ForceFullResync, Plan, steps_of
 from shardwright.model.saved_plan import SavedPlan
@@ -69,7 +68,7 @@ CONTACT_LIMIT = 30.0
 _STARTING = frozenset({"refused", "closed", "loading"})
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class Outcome:
     """The result of `converge`.
 

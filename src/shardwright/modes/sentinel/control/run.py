@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Mapping
-from dataclasses import replace
+from dataclasses import dataclass, replace
 from typing import Any
 
 from shardwright.errors import ShardwrightError
@@ -21,7 +21,6 @@ from shardwright.members.run_context import RunContext
 from shardwright.members.settings.control.module_data import refuse_module_removal
 from shardwright.members.settings.control.monitor_clients import monitor_findings
 from shardwright.members.settings.restart_needs import needs_rewrite, outdated_findings
-from shardwright.model.frozen import frozen
 from shardwright.model.plan import Phase, Plan, worded
 from shardwright.model.price import Price
 from shardwright.model.progress import reporting
@@ -54,7 +53,7 @@ from shardwright.modes.sentinel.vanished_servers import vanished_hazards
 from shardwright.modes.sentinel.verify import verify
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class RunResult:
     """The report, the phases that were carried out, and the fingerprint of the first plan."""
 
@@ -78,7 +77,7 @@ class RunResult:
         return {}
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class PlanPreview:
     """A plan that is only shown, with its cost and the facts that it was made from."""
 

@@ -7,7 +7,7 @@ Sentinels which passwords they accept, so it continues where a killed run stoppe
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
-from dataclasses import replace
+from dataclasses import dataclass, replace
 
 from shardwright.engines.acl_roles import Role
 from shardwright.errors import ApplyError
@@ -16,7 +16,6 @@ from shardwright.members.security.control.password_rotation import Rotation, Sur
 from shardwright.members.security.control.save_users import save_users
 from shardwright.members.security.password_phases import can_use_later
 from shardwright.model.auth_state import DEFAULT, OPERATOR, STAND_IN, AuthState, Credential
-from shardwright.model.frozen import frozen
 from shardwright.model.hazard_kind import HazardKind
 from shardwright.model.plan import Hazard, Phase, Until, steps_of
 from shardwright.model.seat import Seat
@@ -100,7 +99,7 @@ def retiring_phases(found: Mapping[Seat, AuthState], rotation: Rotation) -> Iter
         yield Phase("limit the users of Sentinels", limits, Until.LOGGED_IN, LIMIT)
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class Forecast:
     """What a deploy would do to the users and passwords of servers and Sentinels.
 

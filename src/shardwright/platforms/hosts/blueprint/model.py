@@ -6,10 +6,9 @@ single process is an `Instance`.
 
 from __future__ import annotations
 
-from dataclasses import field
+from dataclasses import dataclass, field
 
 from shardwright.model.endpoint import Endpoint
-from shardwright.model.frozen import frozen
 from shardwright.model.process import SERVER, Needs, Reloads, beside
 from shardwright.model.seat import Seat
 from shardwright.model.server_modules import Module
@@ -19,7 +18,7 @@ from shardwright.spec.model.listeners import Listener
 from shardwright.spec.model.repository import Repository
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class PackageSource:
     """The engine comes from the host's package repositories.
 
@@ -31,7 +30,7 @@ class PackageSource:
     repository: Repository | None = None
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class BundleSource:
     """The engine comes from an archive on the control machine.
 
@@ -47,12 +46,12 @@ class BundleSource:
     version: str = ""
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class ProgramSource:
     """The user puts the engine on the hosts. A deploy never installs, changes or removes it."""
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class EngineInstall:
     """The engine to install, and its source.
 
@@ -69,14 +68,14 @@ class EngineInstall:
     notify: bool = True
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class User:
     """A system user and a group of the same name, without a login shell or home directory."""
 
     name: str
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class Directory:
     """A directory. `mode` is octal digits such as ``0750``. If `owner` and `group` are empty, they stay as they are."""
 
@@ -86,7 +85,7 @@ class Directory:
     mode: str
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class File:
     """A file with its complete text. The content of a `secret` file never appears in a diff or log.
 
@@ -101,7 +100,7 @@ class File:
     secret: bool = False
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class NamedPath:
     """A file that the server on `port` writes outside our directories. `setting` is ``logfile`` or ``unixsocket``."""
 
@@ -115,7 +114,7 @@ class NamedPath:
         return self.path.rpartition("/")[0]
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class Mount:
     """A file system to mount: the first four fields of its line in fstab.
 
@@ -129,7 +128,7 @@ class Mount:
     needed: bool = True
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class KernelSetting:
     """A kernel setting: a path under /proc or /sys, and the text that it must read back.
 
@@ -142,7 +141,7 @@ class KernelSetting:
     at_least: bool = False
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class Instance:
     """One process on the host: its paths, ports and service. `process` is its name on its seat, such as ``server``.
 
@@ -194,7 +193,7 @@ class Instance:
         return self.clients or (self.endpoint.port,)
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class Blueprint:
     """Everything that one host needs, in the order in which a deploy sets it up.
 

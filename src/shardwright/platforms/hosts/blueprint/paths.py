@@ -5,9 +5,9 @@ Every path contains the cluster's name, so that several clusters can share a hos
 
 from __future__ import annotations
 
+from dataclasses import dataclass
 from pathlib import PurePosixPath
 
-from shardwright.model.frozen import frozen
 from shardwright.spec.model import ClusterSpec, Paths
 
 KEY_RECORD = "key-counts.json"
@@ -26,7 +26,7 @@ def default_data(config: str) -> str:
     return ""
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class HostPaths:
     """The directories of one cluster on its hosts."""
 

@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from shardwright.model.frozen import frozen
+from dataclasses import dataclass
+
 from shardwright.model.process import Home, Needs, Process
 from shardwright.platforms.hosts.blueprint.model import (
     EngineInstall,
@@ -12,7 +13,7 @@ from shardwright.platforms.hosts.blueprint.paths import HostPaths
 from shardwright.spec.model import ClusterSpec, HostSpec, ServiceManager
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class Running:
     """A process with its paths and ports on the host."""
 
@@ -26,7 +27,7 @@ class Running:
         return self.instance.endpoint.port
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class HostValues:
     """The values from which all files of one host are rendered.
 

@@ -21,13 +21,13 @@ import sysconfig
 import tarfile
 import tempfile
 from collections.abc import Sequence
+from dataclasses import dataclass
 from pathlib import Path
 from typing import Protocol
 
 from shardwright.engines.product import ENGINES, Engine, identify_binary
 from shardwright.engines.version import Version, VersionRange
 from shardwright.errors import ApplyError
-from shardwright.model.frozen import frozen
 from shardwright.platforms.hosts.bundle.apt import DEB_ARCH, KEYRING, Apt, Mirrors, own_mirrors
 from shardwright.platforms.hosts.bundle.archive import describe, sha256_of, verify_bundle, write_bundle
 from shardwright.platforms.hosts.bundle.elf import Elf, is_elf, read_elf
@@ -51,7 +51,7 @@ _LIBRARIES = ("lib", "zlib", "gcc-")
 """Prefixes of the names of packages that contain libraries, or a licence that several of them share."""
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class BuildRequest:
     """What to build, and where the packages come from.
 
@@ -138,7 +138,7 @@ def build_bundle(output: Path, request: BuildRequest, packages: Packages | None 
     return target
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class _Deb:
     name: str
     version: str

@@ -6,15 +6,14 @@ It reads only 64-bit little-endian files, which Linux uses on x86_64 and aarch64
 from __future__ import annotations
 
 import struct
-
-from shardwright.model.frozen import frozen
+from dataclasses import dataclass
 
 _MACHINES = {62: "x86_64", 183: "aarch64"}
 _PT_LOAD, _PT_DYNAMIC, _PT_INTERP = 1, 2, 3
 _DT_NEEDED, _DT_STRTAB, _DT_SONAME = 1, 5, 14
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class Elf:
     """One ELF file. `interpreter` is (offset, size, path) of the loader's path in the file; None for a library."""
 
@@ -24,7 +23,7 @@ class Elf:
     soname: str | None
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class _Segment:
     kind: int
     offset: int

@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
-from shardwright.model.frozen import frozen
+from dataclasses import dataclass
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class BundleFacts:
     """A bundle's archive on the control machine.
 

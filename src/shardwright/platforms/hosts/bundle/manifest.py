@@ -9,10 +9,10 @@ from __future__ import annotations
 import hashlib
 import json
 import re
+from dataclasses import dataclass
 from typing import Any, TypeVar
 
 from shardwright.errors import Problem, SpecError
-from shardwright.model.frozen import frozen
 
 FORMAT = 1
 MANIFEST = "manifest.json"
@@ -24,7 +24,7 @@ _T = TypeVar("_T")
 _PATH = r"[A-Za-z0-9][A-Za-z0-9_.+-]*(?:/[A-Za-z0-9][A-Za-z0-9_.+-]*)*"
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class BundledFile:
     """One file: its path in the bundle, size in bytes, octal mode and sha256."""
 
@@ -34,7 +34,7 @@ class BundledFile:
     sha256: str
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class Interpreter:
     """The position of the loader's path in an executable. The installation overwrites it with the path on the host."""
 
@@ -43,7 +43,7 @@ class Interpreter:
     size: int
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class SourcePackage:
     """A package that the bundle was made from. `origin` is the suite of an archive, or ``wheel``."""
 
@@ -53,7 +53,7 @@ class SourcePackage:
     origin: str
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class Signature:
     """A signed Release file that lists the packages: its signers, its dates and its hash."""
 
@@ -67,7 +67,7 @@ class Signature:
     expired: bool = False
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class Manifest:
     """The manifest of one bundle.
 

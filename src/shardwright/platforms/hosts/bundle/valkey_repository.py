@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import base64
 import urllib.request
+from dataclasses import dataclass
 from http.client import HTTPException
 from pathlib import Path
 from urllib.parse import urlsplit
@@ -14,7 +15,6 @@ from urllib.parse import urlsplit
 from shardwright.engines.repositories import MAKERS
 from shardwright.engines.version import VersionRange
 from shardwright.errors import ApplyError
-from shardwright.model.frozen import frozen
 from shardwright.model.signing_keys import MAX_KEY_BYTES, SigningKeys
 from shardwright.platforms.hosts.bundle.apt import Apt, Mirrors
 from shardwright.platforms.hosts.bundle.manifest import VALKEY_REPOSITORY, Signature
@@ -24,7 +24,7 @@ _SECONDS = 30
 _HINT = "check that this machine reaches the repository, and that it has this series; for a mirror: --repository URL"
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class ValkeyPackages:
     """`build.Packages` from both sources."""
 

@@ -5,14 +5,13 @@
 
 from __future__ import annotations
 
-from dataclasses import field
+from dataclasses import dataclass, field
 
-from shardwright.model.frozen import frozen
 from shardwright.platforms.hosts.blueprint.model import Directory, File, Instance, KernelSetting, Mount, NamedPath
 from shardwright.platforms.hosts.changes.nodes_conf import CopyNodeLists, RestoreIdentity
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class InstallPackages:
     """Install packages from the host's own repositories, preferably from `suite`.
 
@@ -26,50 +25,50 @@ class InstallPackages:
     planned: tuple[str, str] = field(default=("", ""), kw_only=True)
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class InstallFromRepository(InstallPackages):
     """Install the engine from `engine.repository`. `words` are the first arguments of the shell function `fetch_engine`."""
 
     words: tuple[str, ...] = ()
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class InstallBundle:
     """Install the engine from the archive on the control machine."""
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class MaskUnit:
     """Mask a service of the distribution, which must never run next to ours."""
 
     unit: str
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class RemovePolicy:
     """Remove the temporary policy-rc.d of a deploy that was killed while it installed packages."""
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class CreateUser:
     """Create a system user and a group of the same name."""
 
     name: str
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class TryModules:
     """Load the modules into an empty server that ends at once."""
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class StartInstances:
     """Start servers. With systemd and OpenRC, also start them at every boot."""
 
     instances: tuple[Instance, ...]
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class RestartInstances:
     """Restart running servers. Only the plan of the cluster asks for this. With `reload`, a sidecar keeps running."""
 
@@ -77,7 +76,7 @@ class RestartInstances:
     reload: bool = False
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class TakeOver:
     """Replace an old server by our service. Without `facts` about it, finish a takeover that was interrupted."""
 
@@ -85,61 +84,61 @@ class TakeOver:
     facts: str = ""
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class EnableInstances:
     """Let servers start at boot that run now but are not enabled."""
 
     instances: tuple[Instance, ...]
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class MarkInstances:
     """Mark servers as running if they were started without that mark. Without it, a crash looks like a normal stop."""
 
     instances: tuple[Instance, ...]
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class AcceptMove:
     """Record in the marker files of data directories that they were moved to another NFS export, or away from one."""
 
     instances: tuple[Instance, ...]
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class RenameMark:
     """Write the host's new name into the mark of a data directory."""
 
     instance: Instance
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class ReplaceUsers:
     """In an existing configuration, put the lines of `file` in place of those of the same users."""
 
     file: File
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class Relabel:
     """Give files and directories the SELinux labels that the host's policy names for their paths."""
 
     paths: tuple[str, ...]
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class ReloadManager:
     """Let systemd read its unit files again."""
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class Remove:
     """Remove something that a deploy created. `words` are the shell function to call and its arguments."""
 
     words: tuple[str, ...]
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class Seed:
     """Call a function of `seed.sh`, which prepares a server for a snapshot.
 
@@ -151,7 +150,7 @@ class Seed:
     foreseen: bool = False
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class FirewallChange:
     """Call a function of `firewall.sh`. `name`, `wanted` and `found` are for the drift report; `rules` counts them."""
 

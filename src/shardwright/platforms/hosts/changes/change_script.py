@@ -10,9 +10,8 @@ import base64
 import re
 import shlex
 from collections.abc import Iterable, Sequence
-from dataclasses import field, replace
+from dataclasses import dataclass, field, replace
 
-from shardwright.model.frozen import frozen
 from shardwright.platforms.hosts.blueprint.model import (
     Blueprint,
     BundleSource,
@@ -73,7 +72,7 @@ _END = "SHARDWRIGHT_END_OF_CONTENT"
 _CODED = re.compile(r"\[(?P<code>[a-z][a-z0-9-]+)\] (?P<seen>.*?)(?:; hint: (?P<hint>.*))?$", re.DOTALL)
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class Failure:
     """Why a batch stopped: the change that failed, a stable code, what was seen, and a hint if there is one."""
 
@@ -83,7 +82,7 @@ class Failure:
     hint: str = ""
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class BatchResult:
     """The result of a batch: completed changes, warnings, the failure that stopped it, and the state of the host."""
 
@@ -201,7 +200,7 @@ def explain_failure(words: str, change: Change | None) -> Failure:
     )
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class _Writer:
     blueprint: Blueprint
     family: str

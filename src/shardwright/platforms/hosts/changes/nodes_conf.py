@@ -8,12 +8,13 @@ decides when that is safe, and the guard copies the files.
 
 from __future__ import annotations
 
-from shardwright.model.frozen import frozen
+from dataclasses import dataclass
+
 from shardwright.platforms.hosts.blueprint.model import Instance
 from shardwright.platforms.hosts.state.model import DataState, NodesState
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class RestoreIdentity:
     """Restore the saved `nodes.conf` of a stopped server. `id` is the node ID in that copy."""
 
@@ -21,7 +22,7 @@ class RestoreIdentity:
     id: str
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class CopyNodeLists:
     """Save a copy of the `nodes.conf` of verified servers. Each pair has the node ID that the server reports."""
 

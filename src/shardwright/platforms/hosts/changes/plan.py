@@ -13,12 +13,11 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterable, Iterator
-from dataclasses import field, replace
+from dataclasses import dataclass, field, replace
 from enum import StrEnum
 
 from shardwright.engines import VersionRange, engine_of, identify_binary
 from shardwright.errors import ObservationError
-from shardwright.model.frozen import frozen
 from shardwright.platforms.guard_header import NEWER
 from shardwright.platforms.hosts.blueprint.model import (
     Blueprint,
@@ -92,7 +91,7 @@ class Interim(StrEnum):
     LOGINS = "Accept logins"
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class Change:
     """One change: its batch, a short text without secrets, and the action."""
 
@@ -101,7 +100,7 @@ class Change:
     action: Action = field(repr=False)
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class HostChanges:
     """The changes that a host needs.
 

@@ -9,9 +9,9 @@ from __future__ import annotations
 
 import shlex
 from collections.abc import Iterable
+from dataclasses import dataclass
 from enum import StrEnum
 
-from shardwright.model.frozen import frozen
 from shardwright.model.wording import size
 from shardwright.platforms.hosts.changes.actions import Remove
 from shardwright.platforms.hosts.changes.plan import Change
@@ -29,7 +29,7 @@ class Pruning(StrEnum):
     VERSIONS = "Remove old versions"
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class Unused:
     """A version that nothing uses. `kib` is its size."""
 

@@ -8,12 +8,11 @@ from __future__ import annotations
 
 import base64
 import shlex
-from dataclasses import replace
+from dataclasses import dataclass, replace
 
 from shardwright.engines import VersionRange, engine_of
 from shardwright.engines.repositories import oldest_series
 from shardwright.errors import PlanError
-from shardwright.model.frozen import frozen
 from shardwright.model.signing_keys import MAX_KEY_BYTES, SigningKeys
 from shardwright.platforms.hosts.blueprint.model import Blueprint, PackageSource
 from shardwright.platforms.hosts.changes.change_script import explain_failure, repository_scripts
@@ -78,7 +77,7 @@ def _require_support(repository: Repository, state: HostState) -> None:
         raise PlanError("repository-unsupported", text, hint="use Valkey's repository, or engine: bundled")
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class _Inquiry:
     shell: Shell
     host: HostSpec

@@ -15,7 +15,6 @@ from pathlib import Path
 
 from shardwright.errors import ObservationError, ShardwrightError
 from shardwright.model.consent import missing_consent
-from shardwright.model.frozen import frozen
 from shardwright.model.script_output import Output
 from shardwright.platforms.hosts.blueprint.host_blueprints import HostBlueprints
 from shardwright.platforms.hosts.blueprint.model import Blueprint, BundleSource, Instance, Mount
@@ -50,7 +49,7 @@ _RENDERING = threading.Lock()
 """Without it, the thread of each host would load the templates, the directives and the bundle for itself."""
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class Clone:
     """The name of the host whose copy a host is, and the changes that make it a new member."""
 
@@ -159,7 +158,7 @@ class HostInspection:
         self._wanted.clear()
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class HostAccess:
     """Inspects and changes the hosts of one spec through `shell`.
 

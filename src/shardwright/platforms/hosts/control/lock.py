@@ -21,11 +21,11 @@ import threading
 import time
 from collections.abc import Iterable, Sequence
 from contextlib import suppress
+from dataclasses import dataclass
 from enum import Enum, auto
 
 from shardwright.adapters import run_metadata
 from shardwright.errors import ObservationError, PlanError
-from shardwright.model.frozen import frozen
 from shardwright.model.report import Finding, Severity
 from shardwright.model.wording import printable
 from shardwright.parallel import run_parallel
@@ -124,7 +124,7 @@ class _Heartbeat:
         self._stream.close()
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class _Attempt:
     """What came of locking one host. `reason` starts with the host's name."""
 

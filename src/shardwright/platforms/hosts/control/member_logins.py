@@ -4,12 +4,11 @@ from __future__ import annotations
 
 import shlex
 from collections.abc import Collection
-from dataclasses import field
+from dataclasses import dataclass, field
 from ipaddress import ip_address
 
 from shardwright.errors import ShardwrightError
 from shardwright.model.auth_state import MEMBER_PREFIX, SIDECAR, identity_in
-from shardwright.model.frozen import frozen
 from shardwright.platforms.hosts.blueprint.paths import HostPaths
 from shardwright.platforms.hosts.state.host_questions import script_text
 from shardwright.platforms.hosts.state.parse import proc_address
@@ -19,7 +18,7 @@ from shardwright.spec.model import ClusterSpec, HostSpec
 SECONDS = 30.0
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class MemberLogins:
     """The servers and Sentinels of one host.
 

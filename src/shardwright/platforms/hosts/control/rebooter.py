@@ -8,10 +8,10 @@ from __future__ import annotations
 import shlex
 from collections.abc import Callable, Iterable
 from contextlib import suppress
+from dataclasses import dataclass
 from pathlib import Path
 
 from shardwright.errors import ApplyError, ObservationError, PlanError
-from shardwright.model.frozen import frozen
 from shardwright.model.masking import masked
 from shardwright.model.progress import Progress
 from shardwright.model.reboot import BootState, Note, Turn
@@ -45,7 +45,7 @@ def control_machine(host: HostSpec, sign: str) -> PlanError:
     return PlanError("reboot-own-machine", text, hint="run the command on another machine, and reach this host by ssh")
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class Rebooter:
     """Works on one host. Each method may raise `ObservationError` if the host can't be reached.
 

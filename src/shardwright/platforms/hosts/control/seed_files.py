@@ -7,9 +7,9 @@ from __future__ import annotations
 
 import shlex
 from collections.abc import Callable, Collection, Iterable, Sequence
+from dataclasses import dataclass
 from enum import StrEnum
 
-from shardwright.model.frozen import frozen
 from shardwright.model.seat import Seat
 from shardwright.parallel import run_parallel
 from shardwright.platforms.hosts.blueprint.model import Instance
@@ -31,7 +31,7 @@ class Seeding(StrEnum):
     FILES = "Seed servers"
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class HostSeedFiles:
     """The data directories on `hosts`. All methods raise `ShardwrightError` if a host or a change there fails."""
 

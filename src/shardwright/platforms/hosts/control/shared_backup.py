@@ -9,12 +9,12 @@ from __future__ import annotations
 import os
 import shlex
 from collections.abc import Sequence
+from dataclasses import dataclass
 from pathlib import Path, PurePosixPath
 from typing import NamedTuple
 
 from shardwright.errors import ObservationError
 from shardwright.model.backup import ShardSnapshot
-from shardwright.model.frozen import frozen
 from shardwright.model.script_output import Output
 from shardwright.platforms.hosts.blueprint.model import Blueprint, Instance
 from shardwright.platforms.hosts.changes.batch_limits import LOOK_SECONDS
@@ -39,7 +39,7 @@ class _Reading(NamedTuple):
     words: str
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class SharedBackup:
     """The set that this machine has in `folder`. `resolved` is that path without links."""
 

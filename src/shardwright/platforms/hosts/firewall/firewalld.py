@@ -11,7 +11,6 @@ import re
 from collections.abc import Collection, Iterable
 from dataclasses import dataclass, field
 
-from shardwright.model.frozen import frozen
 from shardwright.platforms.hosts.firewall.rules import Opening, overlap
 
 PRIORITY = 6379
@@ -44,7 +43,7 @@ class Zone:
         return self.name not in _BLOCK_LISTS and any(_may_contain(bound, source) for bound in self.sources)
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class Firewalld:
     """firewalld on a host. `default` is its default zone; empty if it is not active."""
 

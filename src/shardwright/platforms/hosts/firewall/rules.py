@@ -3,12 +3,10 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
-from dataclasses import replace
+from dataclasses import dataclass, replace
 from functools import cache
 from ipaddress import ip_network
 from typing import NamedTuple
-
-from shardwright.model.frozen import frozen
 
 
 class Opening(NamedTuple):
@@ -26,7 +24,7 @@ class Opening(NamedTuple):
         return f"{self.ports()} from {self.source}"
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class Rules:
     """Ports and sources, all sorted. A source is an IP address or a network.
 

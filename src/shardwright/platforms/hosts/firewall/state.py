@@ -3,10 +3,9 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
-from dataclasses import field
+from dataclasses import dataclass, field
 from typing import NamedTuple
 
-from shardwright.model.frozen import frozen
 from shardwright.platforms.hosts.firewall.firewalld import Firewalld, parse_zones
 from shardwright.platforms.hosts.firewall.rules import Rules
 from shardwright.platforms.hosts.firewall.table import recorded_rules
@@ -21,7 +20,7 @@ class Peer(NamedTuple):
     established: bool
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class FirewallState:
     """The firewalls of a host. It is empty if the cluster has no `firewall`, and no deploy has left one.
 

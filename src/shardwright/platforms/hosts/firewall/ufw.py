@@ -8,8 +8,8 @@ from __future__ import annotations
 
 import re
 from collections.abc import Collection, Iterable
+from dataclasses import dataclass
 
-from shardwright.model.frozen import frozen
 from shardwright.platforms.hosts.firewall.rules import Opening
 
 _TUPLE = re.compile(
@@ -18,7 +18,7 @@ _TUPLE = re.compile(
 )
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class Ufw:
     """ufw on a host. `rules` are those of the form that we write, each with its comment in hexadecimal."""
 

@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
+from dataclasses import dataclass
 
-from shardwright.model.frozen import frozen
 from shardwright.model.placement import NeededPorts
 from shardwright.platforms.hosts.blueprint.model import Blueprint, File, Instance
 from shardwright.platforms.hosts.firewall.rules import Rules, in_order, ports_text
@@ -13,7 +13,7 @@ from shardwright.spec.model import ClusterSpec, HostSpec, Transport
 from shardwright.spec.model.sidecars import Listen
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class Names:
     """The names and paths of a cluster's firewall on a host. An earlier deploy may have left them.
 

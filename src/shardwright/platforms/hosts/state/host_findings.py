@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
+from dataclasses import dataclass
 
-from shardwright.model.frozen import frozen
 from shardwright.model.report import Finding, Report, Severity
 from shardwright.server.fork_memory import MemoryRoom
 
@@ -13,7 +13,7 @@ UNLOADED = "modules-unloaded"
 """The one code of a host's notes that is no warning."""
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class HostSummary:
     """What a run knows of one host, as text.
 
@@ -48,7 +48,7 @@ class HostSummary:
     deployed_by: str = ""
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class LeftOut:
     """How a front end explains that hosts were left out: `of` what, and a `hint` how to include them."""
 

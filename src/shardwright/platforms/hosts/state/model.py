@@ -6,17 +6,16 @@ Pure. It doesn't depend on pyinfra or on the blueprint.
 from __future__ import annotations
 
 import re
-from dataclasses import field
+from dataclasses import dataclass, field
 
 from shardwright.engines import Version, identify_binary
 from shardwright.errors import ObservationError, SpecError
-from shardwright.model.frozen import frozen
 from shardwright.model.signing_keys import SigningKeys
 from shardwright.platforms.hosts.firewall.state import FirewallState
 from shardwright.spec.model import ServiceManager
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class PathState:
     """One path.
 
@@ -30,7 +29,7 @@ class PathState:
     sha256: str = ""
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class NamedPathState:
     """A log file or socket that `settings` names.
 
@@ -51,7 +50,7 @@ class NamedPathState:
     directory_gid: str = ""
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class SocketDenial:
     """A `permission` that SELinux denies the domain `client` at our Unix socket, and allows at the distribution's.
 
@@ -69,7 +68,7 @@ class SocketDenial:
     is_loss: bool
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class OldSocket:
     """The Unix socket of a server that no deploy has started.
 
@@ -84,7 +83,7 @@ class OldSocket:
     users: tuple[tuple[str, tuple[str, ...]], ...] = ()
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class UnitState:
     """One systemd or OpenRC service.
 
@@ -105,7 +104,7 @@ class UnitState:
     words: str = ""
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class ProcessState:
     """A process: the name of its program, its working directory and its binary.
 
@@ -121,7 +120,7 @@ class ProcessState:
     mark: str = ""
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class Origin:
     """What runs a server that no deploy has started.
 
@@ -147,7 +146,7 @@ class Origin:
     disk: str = ""
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class Starter:
     """Something on a host that runs nothing now, and can start a server which is not ours.
 
@@ -166,7 +165,7 @@ class Starter:
     servers: int = 1
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class DataState:
     """The relevant files in the data directory of an instance. Sizes are in bytes, and None if the file doesn't exist.
 
@@ -203,7 +202,7 @@ class DataState:
         return tuple(name for name, there in found.items() if there)
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class SavedData:
     """What a marked data directory says about the deployment that has written it.
 
@@ -224,7 +223,7 @@ class SavedData:
     mark: str = ""
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class NodesState:
     """The `nodes.conf` of a server, and its saved copy, as the guard reports them.
 
@@ -238,7 +237,7 @@ class NodesState:
     same: bool = False
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class DiskState:
     """The file system of a path; sizes are in KiB. `read_only` and `noexec` come from its mount options."""
 
@@ -249,7 +248,7 @@ class DiskState:
     noexec: bool = False
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class MountState:
     """A mount, as it is now or as fstab lists it."""
 
@@ -258,7 +257,7 @@ class MountState:
     options: str
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class KernelState:
     """The value of a kernel setting (the selected word, if the file lists several), and whether we may write it."""
 
@@ -266,7 +265,7 @@ class KernelState:
     writable: bool
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class Offers:
     """What the package manager says if the installed engine doesn't fit.
 
@@ -284,7 +283,7 @@ class Offers:
     error: str = ""
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class RepositoryOffer:
     """The version of the server's package that `engine.repository` has for a host, and the checked keys.
 
@@ -297,7 +296,7 @@ class RepositoryOffer:
     refusal: tuple[str, str, str] | None = None
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class HostState:
     """One host at one moment.
 

@@ -7,9 +7,8 @@ The limits for synced writes come from what they do to a server. With `appendfsy
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
-from dataclasses import replace
+from dataclasses import dataclass, replace
 
-from shardwright.model.frozen import frozen
 from shardwright.model.option_words import ENVIRONMENT
 from shardwright.model.report import Finding, Severity
 from shardwright.platforms.hosts.blueprint.model import Mount
@@ -23,7 +22,7 @@ LEAST_FILES = 1_000
 _CHECK = f"shardwright storage check {ENVIRONMENT}"
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class StorageState:
     """A directory as measured on a host.
 

@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 import shlex
+from dataclasses import dataclass
 from ipaddress import ip_address
 
 from shardwright.model.endpoint import host_port
-from shardwright.model.frozen import frozen
 from shardwright.platforms.hosts.blueprint.model import Blueprint, Instance
 from shardwright.platforms.hosts.state.model import HostState, Origin, ProcessState, Starter
 from shardwright.platforms.hosts.state.running_instances import is_running, server_process
@@ -17,7 +17,7 @@ _LOGINS = ("ssh.service", "sshd.service")
 _SHELLS = ("sh", "dash", "bash")
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class OldServer:
     """A server or Sentinel that has the address and the ports of `instance`, and that no deploy has started.
 

@@ -6,9 +6,9 @@ Only the container of a seed restarts. A new pod would wait for the scheduler an
 from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
+from dataclasses import dataclass
 
 from shardwright.errors import ApplyError
-from shardwright.model.frozen import frozen
 from shardwright.model.process import SERVER
 from shardwright.model.seat import Seat
 from shardwright.platforms.kubernetes.control.client.api import SECONDS, Api
@@ -50,7 +50,7 @@ def can_enter_pods(api: Api, spec: ClusterSpec) -> bool:
     return True
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class PodSeedFiles:
     """The volumes of `servers`, whose pods run."""
 

@@ -31,7 +31,6 @@ from shardwright.interrupts import postponed
 from shardwright.members.replication.control.bandwidth import BURST, BandwidthLimit
 from shardwright.members.replication.control.distance import far_servers, with_breaks, without_breaks
 from shardwright.model.endpoint import NodeId
-from shardwright.model.frozen import frozen
 from shardwright.model.login import Login
 from shardwright.model.progress import Moment, Progress, ProgressEvent
 from shardwright.model.seat import Seat
@@ -75,7 +74,7 @@ TIMEOUT = 90.0
 _FACTS: tuple[Command, ...] = (("INFO", "memory", "keyspace"), ASK_TIMEOUT)
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class Failure:
     """Why a move ended early.
 

@@ -14,14 +14,13 @@ from __future__ import annotations
 
 from collections import deque
 from collections.abc import Iterable, Mapping, Sequence
-from dataclasses import replace
+from dataclasses import dataclass, replace
 
 from shardwright.engines.product import Capability
 from shardwright.errors import ApplyError
 from shardwright.members.replication.control.bandwidth import BandwidthLimit
 from shardwright.members.replication.control.server_work import ServerWork
 from shardwright.members.run_context import RunContext
-from shardwright.model.frozen import frozen
 from shardwright.model.progress import reporting
 from shardwright.model.seat import Seat
 from shardwright.model.slot_steps import MigrateSlots
@@ -57,7 +56,7 @@ _INFO: Command = ("INFO", "replication", "stats")
 _LOOK: tuple[Command, ...] = (("CLUSTER", "INFO"), _INFO, LIST_TASKS)
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class _Import:
     """A window whose task runs, and its target at the start: how many commands had failed there, and its replicas."""
 

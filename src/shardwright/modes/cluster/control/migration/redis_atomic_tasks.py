@@ -7,9 +7,9 @@ the run that started it, and a target retries a failed import every second, for 
 from __future__ import annotations
 
 from collections.abc import Collection
+from dataclasses import dataclass
 
 from shardwright.members.run_context import RunContext
-from shardwright.model.frozen import frozen
 from shardwright.model.plan import Phase, PhaseKind, Until
 from shardwright.model.seat import Seat
 from shardwright.model.slot_steps import CancelImport
@@ -35,7 +35,7 @@ _STARTING = frozenset(
 )
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class Task:
     """One import or export, as its server lists it. `error` is the reason of its last failure."""
 

@@ -3,10 +3,9 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
-from dataclasses import replace
+from dataclasses import dataclass, replace
 from math import inf
 
-from shardwright.model.frozen import frozen
 from shardwright.model.slot_steps import MigrateSlots
 from shardwright.model.slots import SlotSet
 from shardwright.model.wire import Silence
@@ -20,7 +19,7 @@ TIMEOUT = 30.0
 """Seconds for one exchange."""
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class Window:
     """Some `slots` of `step`. Their keys take about `size` bytes on the source."""
 

@@ -7,10 +7,10 @@ The nodes' own lists name the members. Each member is contacted at the address t
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable
+from dataclasses import dataclass
 
 from shardwright.errors import ObservationError
 from shardwright.members.security.control.read_users import read_users, with_other_password
-from shardwright.model.frozen import frozen
 from shardwright.model.login import Login
 from shardwright.model.seat import Seat
 from shardwright.model.secret import Secret
@@ -32,7 +32,7 @@ AGREE_LIMIT = 20.0
 """Seconds to wait until all views agree. After a change, they differ for a moment."""
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class Discovery:
     """All members of a cluster. Seats are named after the addresses that their nodes announce.
 

@@ -8,12 +8,12 @@ from __future__ import annotations
 
 from collections import defaultdict
 from collections.abc import Sequence
+from dataclasses import dataclass
 
 from shardwright.errors import ObservationError
 from shardwright.members.replication.control.save_files import save_snapshots
 from shardwright.members.run_context import RunContext
 from shardwright.members.settings.control.client_limit import without_client_limits
-from shardwright.model.frozen import frozen
 from shardwright.model.plan import Configure, CopyFunctions, Forget, Phase, Reset, Restart, Shutdown, Step
 from shardwright.model.seat import Seat
 from shardwright.model.slot_steps import CloseSlot, FinishSlot, MigrateSlots, NameOwner
@@ -36,7 +36,7 @@ FUNCTIONS_TIMEOUT = 10.0
 """Seconds that one node has to list its libraries, or to load them."""
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class Refusal:
     """A step that the server refused, that got no reply, or that ended early.
 

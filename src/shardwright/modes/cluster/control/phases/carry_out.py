@@ -6,7 +6,7 @@ anything is repeated.
 
 from __future__ import annotations
 
-from dataclasses import replace
+from dataclasses import dataclass, replace
 
 from shardwright.members.replication.control.await_saved import await_saved
 from shardwright.members.replication.control.restart import restart, restart_error
@@ -16,7 +16,6 @@ from shardwright.members.run_context import RunContext
 from shardwright.members.settings.control.shrink_files import await_fitting_data, shrink_files
 from shardwright.members.settings.evictions import shrink_phase
 from shardwright.model.backup import SaveSnapshot
-from shardwright.model.frozen import frozen
 from shardwright.model.plan import (
     Configure,
     Failover,
@@ -45,7 +44,7 @@ from shardwright.modes.cluster.topology import Topology
 from shardwright.server.error_replies import RefusalReason
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class PhaseRunner:
     """Carries out phases of plans for `topology`. `known` says which servers need a restart."""
 

@@ -23,10 +23,10 @@ from __future__ import annotations
 import math
 import re
 from collections.abc import Iterable, Sequence
+from dataclasses import dataclass
 
 from shardwright.engines.product import Capability
 from shardwright.model.endpoint import NodeId
-from shardwright.model.frozen import frozen
 from shardwright.model.plan import Failover, Phase
 from shardwright.model.progress import Progress
 from shardwright.model.seat import Seat
@@ -52,7 +52,7 @@ _ABOUT: tuple[Command, ...] = (("CLUSTER", "INFO"), ("CLIENT", "LIST", "TYPE", "
 _AGE = re.compile(r" age=(\d+) ")
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class _Candidate:
     """What a replica reports about elections. If a value is missing, the worst case is assumed.
 

@@ -8,8 +8,8 @@ progress, or when most nodes know all others. `plan.gossip_repair` plans the rep
 from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Mapping, Sequence
+from dataclasses import dataclass
 
-from shardwright.model.frozen import frozen
 from shardwright.model.plan import Meet, Phase, PhaseKind
 from shardwright.model.seat import Seat
 from shardwright.model.wire import Silence
@@ -47,7 +47,7 @@ MEET_AGAIN = 2.0
 moment, as right after a Kubernetes Service was created."""
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class NodeSummary:
     """The state of one node in short: how many nodes it knows, whether it sees any as failing, and what it lacks."""
 

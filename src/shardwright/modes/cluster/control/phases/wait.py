@@ -9,6 +9,7 @@ wait for `WHOLE` takes one only when every node passes a short check.
 from __future__ import annotations
 
 from collections.abc import Callable, Collection, Mapping
+from dataclasses import dataclass
 
 from shardwright.members.replication.control.loop_watch import LoopWatch, StrandedWatch
 from shardwright.members.replication.control.server_work import ServerWork
@@ -17,7 +18,6 @@ from shardwright.members.replication.held_servers import COPY_DELAY, is_held
 from shardwright.members.run_context import RunContext
 from shardwright.members.settings.control.watch_first_server import SettingsTrial
 from shardwright.model.endpoint import NodeId
-from shardwright.model.frozen import frozen
 from shardwright.model.plan import (
     AddSlots,
     Configure,
@@ -67,7 +67,7 @@ Unmet = Mapping[Seat, str]
 """What each node still lacks to meet the condition."""
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class WaitResult:
     """The result of a wait.
 

@@ -11,12 +11,11 @@ accept that. The next run finds no keys for the other slots in the backup, and l
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Mapping, Sequence
-from dataclasses import replace
+from dataclasses import dataclass, replace
 
 from shardwright.errors import ApplyError, PlanError, choices
 from shardwright.members.run_context import RunContext
 from shardwright.members.settings.setting_trials import BYTES_A_SECOND
-from shardwright.model.frozen import frozen
 from shardwright.model.hazard_kind import HazardKind
 from shardwright.model.option_words import ENVIRONMENT
 from shardwright.model.plan import (
@@ -61,7 +60,7 @@ _FORGET_ONLY = Phase("forget the lost owners", ())
 """The last phase if there are no keys to write."""
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class Refill:
     """The lost slots, and how they come back.
 

@@ -16,12 +16,11 @@ import threading
 import time
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import suppress
-from dataclasses import field
+from dataclasses import dataclass, field
 from datetime import datetime
 from pathlib import Path
 from typing import Any
 
-from shardwright.model.frozen import frozen
 from shardwright.report.output import echo
 from shardwright.spec.local_files.file_access import start_failure
 
@@ -36,7 +35,7 @@ _SECRET_NAME = re.compile(r"(secret|passw|token|key)(?!.*(file|dir|path)$)", re.
 _SHORTEST_SECRET = 4
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class Credentials:
     """A token, a certificate and its key in PEM, or both. `expires` is in seconds since 1970."""
 

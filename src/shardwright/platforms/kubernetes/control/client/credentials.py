@@ -4,13 +4,13 @@ from __future__ import annotations
 
 import ssl
 from collections.abc import Callable
+from dataclasses import dataclass
 from urllib.parse import urlsplit
 
-from shardwright.model.frozen import frozen
 from shardwright.model.secret import Secret
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class Login:
     """Address and credentials of an API server.
 

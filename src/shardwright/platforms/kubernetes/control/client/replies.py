@@ -9,10 +9,9 @@ from __future__ import annotations
 import http.client
 import json
 import re
+from dataclasses import dataclass
 from typing import Any
 from urllib.parse import urljoin, urlsplit
-
-from shardwright.model.frozen import frozen
 
 LONGEST_TEXT = 1_000
 """Bytes that count of an answer that is not JSON."""
@@ -33,7 +32,7 @@ _WRONG_TYPE = "failed to create typed patch object"
 _MARKUP = re.compile(r"<(script|style)\b.*?(</\1>|$)|<[^>]*(>|$)", re.DOTALL | re.IGNORECASE)
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class Reply:
     """The status code, the body, and the headers ``Content-Type``, ``Retry-After`` and ``Location``."""
 

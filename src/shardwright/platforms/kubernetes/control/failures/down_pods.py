@@ -8,10 +8,9 @@ still run. It outlives that pod: a kubelet that has just come back gives the nex
 from __future__ import annotations
 
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
-from dataclasses import field
+from dataclasses import dataclass, field
 
 from shardwright.errors import ApplyError
-from shardwright.model.frozen import frozen
 from shardwright.model.option_words import ENVIRONMENT
 from shardwright.model.report import Finding, Severity
 from shardwright.platforms.kubernetes.control.client.api import Api, Object
@@ -23,7 +22,7 @@ RESTARTING, SKIPPED = "shardwright/restarting-", "shardwright/skipped-"
 """The ordinal of the pod follows."""
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class Skips:
     """The pods that a run goes on without.
 

@@ -8,12 +8,12 @@ from __future__ import annotations
 import socket
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import closing
+from dataclasses import dataclass
 
 from shardwright.adapters.tls_stream import TlsConnector
 from shardwright.errors import ObservationError
 from shardwright.model.certificates import Certificates
 from shardwright.model.endpoint import Endpoint
-from shardwright.model.frozen import frozen
 from shardwright.model.option_words import ENVIRONMENT
 from shardwright.model.report import Finding, Severity
 from shardwright.model.seat import Seat
@@ -40,7 +40,7 @@ Raises:
 """
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class ClientService:
     """The Service for the clients of one cluster. It has the cluster's name."""
 

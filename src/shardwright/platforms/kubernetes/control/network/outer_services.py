@@ -7,9 +7,9 @@ keep a deploy from repairing the cluster.
 from __future__ import annotations
 
 from collections.abc import Collection
+from dataclasses import dataclass
 
 from shardwright.errors import ApplyError
-from shardwright.model.frozen import frozen
 from shardwright.model.option_words import ENVIRONMENT
 from shardwright.model.progress import Progress
 from shardwright.platforms.kubernetes.control.client.api import Api, Object, if_allowed
@@ -33,7 +33,7 @@ PAUSE = 0.5
 """Seconds between two looks."""
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class OuterAddresses:
     """The outer addresses by name: those that the Services have now, and those that the last deploy saved."""
 

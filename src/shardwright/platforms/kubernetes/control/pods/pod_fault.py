@@ -2,16 +2,15 @@
 
 from __future__ import annotations
 
-from dataclasses import field
+from dataclasses import dataclass, field
 
 from shardwright.errors import ApplyError, ShardwrightError
 from shardwright.model.drill import DrillTarget
-from shardwright.model.frozen import frozen
 from shardwright.model.option_words import ENVIRONMENT
 from shardwright.platforms.kubernetes.control.pods.watch_pods import PodWait, read_pods
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class PodFault:
     """The `ports.Fault` that deletes all pods of one target at once. `changes` gets them in words."""
 

@@ -7,15 +7,15 @@ install. `stored_password` and `kept_images` do the rest.
 from __future__ import annotations
 
 import json
+from dataclasses import dataclass
 from pathlib import Path
 
 from shardwright.errors import PlanError
-from shardwright.model.frozen import frozen
 
 FORMAT = 1
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class ChartDefaults:
     """What the values have left out.
 

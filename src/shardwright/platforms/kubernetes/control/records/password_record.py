@@ -9,12 +9,11 @@ from __future__ import annotations
 import json
 from base64 import b64decode, b64encode
 from collections.abc import Mapping
-from dataclasses import replace
+from dataclasses import dataclass, replace
 from typing import Any
 
 from shardwright.adapters import run_metadata
 from shardwright.errors import PlanError
-from shardwright.model.frozen import frozen
 from shardwright.model.secret import Secret
 from shardwright.platforms.kubernetes.control.client.api import Api, if_allowed
 from shardwright.platforms.kubernetes.control.records.reconciler_status import create
@@ -27,7 +26,7 @@ FORMAT = 1
 _FIELD = "record.json"
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class PasswordRecord:
     """The histories by user, and for how many seconds an old password stays valid."""
 

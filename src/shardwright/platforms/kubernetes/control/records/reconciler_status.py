@@ -9,11 +9,11 @@ from __future__ import annotations
 import http.client
 import json
 from collections.abc import Iterator, Mapping
+from dataclasses import dataclass
 from enum import StrEnum
 
 from shardwright.adapters import run_metadata
 from shardwright.errors import PlanError
-from shardwright.model.frozen import frozen
 from shardwright.model.report import Finding, Severity
 from shardwright.platforms.kubernetes.control.client.api import MANAGER, Api, Object, Status
 from shardwright.report.output import shown, shown_values
@@ -45,7 +45,7 @@ class ReconcilePhase(StrEnum):
     STOPPED = "Stopped"
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class ReconcilerStatus:
     """The ConfigMap as a value.
 

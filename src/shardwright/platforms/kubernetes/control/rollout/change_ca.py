@@ -9,12 +9,12 @@ from __future__ import annotations
 import shlex
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
+from dataclasses import dataclass
 from uuid import uuid4
 
 from shardwright.engines import quote
 from shardwright.errors import ApplyError
 from shardwright.model.certificates import Certificates
-from shardwright.model.frozen import frozen
 from shardwright.model.option_words import ENVIRONMENT
 from shardwright.model.process import SERVER
 from shardwright.model.progress import Progress, reporting
@@ -53,7 +53,7 @@ printf '\\nshardwright-set %s absent\\nok\\n' "${{sum%% *}}"
 """Its image has no client. But it runs with a copy of the CAs, which it makes at its start."""
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class Look:
     """The containers that have answered, and why those of pods that are Ready have not."""
 
@@ -61,7 +61,7 @@ class Look:
     failures: list[str]
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class PodCas:
     """The pods of a cluster with `tls.secret`. `wanted` has the files of that Secret."""
 

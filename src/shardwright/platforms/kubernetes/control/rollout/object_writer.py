@@ -3,9 +3,8 @@
 from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Sequence
-from dataclasses import field
+from dataclasses import dataclass, field
 
-from shardwright.model.frozen import frozen
 from shardwright.model.progress import Progress, reporting
 from shardwright.platforms.kubernetes.control.client.api import Api
 from shardwright.platforms.kubernetes.control.client.port_forward import PodStreams
@@ -19,7 +18,7 @@ from shardwright.ports import Clock
 from shardwright.spec.model import ClusterSpec
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class Journal:
     """What a run has done to objects and pods.
 
@@ -34,7 +33,7 @@ class Journal:
     warnings: set[str] = field(default_factory=set)
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class ObjectWriter:
     """Each method raises `ShardwrightError` if the API server rejects a request."""
 

@@ -8,9 +8,9 @@ from __future__ import annotations
 
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
 from contextlib import AbstractContextManager, contextmanager, nullcontext
+from dataclasses import dataclass
 from typing import Any
 
-from shardwright.model.frozen import frozen
 from shardwright.model.progress import Progress
 from shardwright.platforms.kubernetes.control.client.api import Api
 from shardwright.platforms.kubernetes.control.pods.watch_pods import read_pods
@@ -28,7 +28,7 @@ LIMIT = 30.0
 """Seconds for the scheduler. The disk pods then end, because they may take the room or the quota that a server needs."""
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class NodeReservations:
     """Create pods inside one of its contexts. If a disk pod does not start, its node is not reserved."""
 

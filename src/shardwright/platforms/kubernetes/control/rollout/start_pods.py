@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable
 from contextlib import suppress
+from dataclasses import dataclass
 
 from shardwright.errors import ApplyError
-from shardwright.model.frozen import frozen
 from shardwright.platforms.kubernetes.control.failures.down_pods import mark_skipped
 from shardwright.platforms.kubernetes.control.pods.stale_containers import stale_containers
 from shardwright.platforms.kubernetes.control.pods.watch_pods import (
@@ -28,7 +28,7 @@ RETRY_LIMIT = 60.0
 """Seconds for the new pod of a skipped member to run. After that, it is skipped again."""
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class PodStart:
     """`while_waiting` is called over and over while pods are missing."""
 

@@ -7,10 +7,10 @@ never changes, so the pods come back as they were.
 from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Mapping
+from dataclasses import dataclass
 from typing import Any
 
 from shardwright.errors import PlanError
-from shardwright.model.frozen import frozen
 from shardwright.model.option_words import ENVIRONMENT
 from shardwright.platforms.kubernetes.control.client.api import Api, Object
 from shardwright.platforms.kubernetes.control.own_objects import read_objects
@@ -21,7 +21,7 @@ _MANAGER = "shardwright-stop"
 """Owns the fields while the cluster is stopped. Afterwards nobody does, so a deploy can change them again."""
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class SetState:
     """One StatefulSet.
 
