@@ -11,7 +11,8 @@ from pathlib import Path
 import pytest
 from hypothesis import HealthCheck, settings
 from tests.kit import durations, outcomes
-from tests.kit.lab.fence import mark_clients
+from tests.kit.lab import fence
+from tests.kit.processes import mark_processes
 from tests.kit.sampling import mark_the_rest_long
 from tests.kit.scheduling import ByGroup, file_of, longest_first, parse_part, share_of, shuffled, with_earlier_tests
 from xdist.remote import Producer
@@ -57,7 +58,7 @@ def outside_ci():
 @pytest.fixture(scope="session", autouse=True)
 def marked_processes():
     """Lets each worker tell its own daemons from those of other workers and checkouts."""
-    mark_clients()
+    mark_processes()
 
 
 @pytest.fixture(autouse=True)
@@ -70,6 +71,12 @@ def pytest_sessionstart() -> None:
     """A background job ignores Ctrl-C, and so would the programs to which tests send it."""
     if signal.getsignal(signal.SIGINT) is signal.SIG_IGN:
         signal.signal(signal.SIGINT, signal.default_int_handler)
+
+
+def pytest_report_collectionfinish(config: pytest.Config, items: list[pytest.Item]) -> list[str]:
+    """Says what labs leave on this machine. pytest would hide the notice of the first lab."""
+    uses_lab = any(item.get_closest_marker("lab") or item.get_closest_marker("kubernetes") for item in items)
+    return [fence.NOTICE] if uses_lab and not config.getoption("--collect-only") else []
 
 
 def pytest_addoption(parser: pytest.Parser) -> None:

@@ -56,7 +56,7 @@ def main() -> None:
     parser.add_argument("--peer", type=Path, metavar="CHECKOUT", help="also measure this one; its rows are not kept")
     parser.add_argument("--keep", action="store_true", help="write results and the page")
     options = parser.parse_args()
-    began, lab = load(), Lab("bench-rebuild")
+    began, lab = load(), Lab.of_this_run("bench-rebuild")
     ours: dict[str, Figures] = {way: defaultdict(list) for way in options.ways}
     theirs: dict[str, Figures] = {way: defaultdict(list) for way in options.ways if options.peer}
     try:

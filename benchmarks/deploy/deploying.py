@@ -57,7 +57,7 @@ def main() -> int:
     if reason:
         print(reason, file=sys.stderr)
         return 1
-    lab = Lab("bench")
+    lab = Lab.of_this_run("bench")
     with tempfile.TemporaryDirectory(prefix="bench-") as name:
         try:
             if not options.no_op:

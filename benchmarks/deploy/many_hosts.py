@@ -41,7 +41,7 @@ def main() -> int:
     if reason := Lab.available():
         print(reason, file=sys.stderr)
         return 1
-    lab = Lab(options.lab)
+    lab = Lab.of_this_run("bench")
     rows: list[Row] = []
     with tempfile.TemporaryDirectory(prefix="bench-") as name:
         try:
@@ -80,7 +80,6 @@ def _options() -> argparse.Namespace:
         "--peer", type=lambda text: Path(text).resolve(), help="another checkout; without a .venv, it uses ours"
     )
     parser.add_argument("--same-hosts", action="store_true", help="the peer uses our cluster, and must not change it")
-    parser.add_argument("--lab", default="bench", help="the name of the test lab (default bench)")
     parser.add_argument("--keep", action="store_true", help="write benchmarks/results and benchmarks/README.md")
     options = parser.parse_args()
     if options.hosts < 6 or options.hosts % 2 or options.repeats < 1:

@@ -45,7 +45,7 @@ def main() -> None:
     options = parser.parse_args()
     if reason := Lab.available():
         raise BenchmarkError(reason)
-    began, lab = load(), Lab("bench-stops")
+    began, lab = load(), Lab.of_this_run("bench-stops")
     try:
         found = dict(rounds(lab.fresh(6), engine, options.rounds) for engine in options.engines)
     finally:

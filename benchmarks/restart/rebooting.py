@@ -85,7 +85,7 @@ def main() -> None:
     options = parser.parse_args()
     if reason := Lab.available():
         raise BenchmarkError(reason)
-    began, lab, found = load(), Lab("bench-reboot"), []
+    began, lab, found = load(), Lab.of_this_run("bench-reboot"), []
     try:
         for engine in options.engines:
             for way in WAYS:

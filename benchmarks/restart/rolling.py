@@ -49,7 +49,7 @@ def main() -> None:
     options = parser.parse_args()
     if reason := Lab.available():
         raise BenchmarkError(reason)
-    lab = Lab("bench-restart")
+    lab = Lab.of_this_run("bench-restart")
     try:
         with tempfile.TemporaryDirectory() as directory:
             cluster = Deployed(Path(directory), lab.fresh(6), ENGINES[options.engine][0])

@@ -22,7 +22,7 @@ def main() -> None:
     parser.add_argument("--rounds", type=int, default=4)
     parser.add_argument("--keep", action="store_true", help="write results and the page")
     options = parser.parse_args()
-    begun, lab, runs = load(), Lab("sites-benchmark"), defaultdict(list)
+    begun, lab, runs = load(), Lab.of_this_run("sites-benchmark"), defaultdict(list)
     try:
         for mode, command in BY_HAND.items():
             with tempfile.TemporaryDirectory() as at, two_sites(lab, Path(at), Layout(mode, primary_zone="a")) as sites:

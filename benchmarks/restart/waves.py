@@ -74,7 +74,7 @@ def restart(fleet: SlowFleet, max_unavailable: str) -> Row:
 
 def measure(options: argparse.Namespace) -> Iterator[Row]:
     """Each fleet gets new hosts."""
-    lab = Lab(options.lab)
+    lab = Lab.of_this_run("bench-waves")
     try:
         for hosts in options.hosts:
             with tempfile.TemporaryDirectory(prefix="bench-") as directory:
@@ -111,7 +111,6 @@ def main() -> int:
     parser.add_argument("--instances", type=int, default=1, help="servers on each host (default 1)")
     parser.add_argument("--sync", type=float, default=5, help="seconds of each full sync (default 5)")
     parser.add_argument("--peer", action="store_true", help="also restart one host at a time")
-    parser.add_argument("--lab", default="bench-waves", help="the name of the test lab (default bench-waves)")
     parser.add_argument("--keep", action="store_true", help="write benchmarks/results and benchmarks/README.md")
     options = parser.parse_args()
     if any(hosts < 3 or hosts % 3 or hosts * options.instances % 2 for hosts in options.hosts):

@@ -51,7 +51,7 @@ def on_hosts(stack: ExitStack, mode: str) -> tuple[Server, Server]:
     """Our server and the bare one, on one host whose disk syncs. `stack` removes them."""
     if reason := Lab.available():
         raise BenchmarkError(reason)
-    lab = Lab("bench-serving")
+    lab = Lab.of_this_run("bench-serving")
     stack.callback(lab.down)
     (host,) = lab.fresh(1, file_system="ext4")
     count = len(SLOTS) if mode == "cluster" else 1

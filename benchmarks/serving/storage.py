@@ -9,7 +9,6 @@ from __future__ import annotations
 
 import argparse
 import csv
-import os
 from collections.abc import Iterator
 from contextlib import contextmanager
 
@@ -58,7 +57,7 @@ def servers() -> Iterator[str]:
     """Provide the address of a guest with a server on each of `PORTS`."""
     if reason := Lab.available():
         raise BenchmarkError(reason)
-    lab = Lab(f"storage-{os.getpid()}")
+    lab = Lab.of_this_run("storage")
     network, disk = network_of(lab.home), lab.home / "disk.img"
     try:
         network.up()

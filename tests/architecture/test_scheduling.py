@@ -65,6 +65,7 @@ def project(tmp_path: Path) -> Path:
         "kit/__init__.py",
         "kit/durations.py",
         "kit/outcomes.py",
+        "kit/processes.py",
         "kit/sampling.py",
         "kit/scheduling.py",
     ):

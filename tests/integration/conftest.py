@@ -2,17 +2,14 @@
 
 from __future__ import annotations
 
-import os
 from collections.abc import Iterator
 from pathlib import Path
-from zlib import crc32
 
 import pytest
 from tests.kit.engines.releases import release_or_skip
 from tests.kit.kubernetes import KubernetesCluster, cluster_for_tests
 from tests.kit.lab import Lab
 from tests.kit.pods.tool_image import import_tool
-from tests.kit.projects.environments import ROOT
 
 from shardwright.modes.cluster.control import run
 
@@ -34,8 +31,7 @@ def lab(request: pytest.FixtureRequest) -> Iterator[Lab]:
     """A lab of this module alone, without hosts yet; tests that use it carry the marker `lab`."""
     if reason := Lab.available():
         pytest.skip(reason)
-    worker, checkout = os.environ.get("PYTEST_XDIST_WORKER", "main"), crc32(str(ROOT).encode()) % 10_000
-    made = Lab(f"{request.path.stem}-{worker}-{checkout}")
+    made = Lab.of_this_run(request.path.stem)
     made.down()
     yield made
     made.down()

@@ -250,7 +250,7 @@ def take_over_debian(trial, lab):
 
 def write_host(project, folder):
     """Copy into `folder` what a takeover of Debian's service and an interrupted reboot leave on a lab host."""
-    lab, trial = Lab(), project.other("trial", [6379])
+    lab, trial = Lab.of_this_run("record"), project.other("trial", [6379])
     try:
         host = take_over_debian(trial, lab).host
         done = trial.shardwright("reboot", "trial", f"--run={PATCH}", NO_REPLICA, exits=(5,))

@@ -1,7 +1,6 @@
 """The files that releases left on a host with systemd work there beside today's code."""
 
 import base64
-import os
 import subprocess
 
 import pytest
@@ -16,7 +15,7 @@ pytestmark = [pytest.mark.lab, pytest.mark.long, pytest.mark.timeout(1200)]
 def lab():
     if reason := Lab.available():
         pytest.skip(reason)
-    made = Lab(f"released-{os.getpid()}")
+    made = Lab.of_this_run("released")
     yield made
     made.down()
 

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import os
 import shutil
 import signal
 import sys
@@ -31,7 +30,7 @@ def open_site(platform, mode, *, release=None, node_timeout=5):
     given = (directory / "project", mode, source, node_timeout)
     with ExitStack() as resources:
         if platform == "hosts":
-            lab = Lab(f"ends-{os.getpid()}")
+            lab = Lab.of_this_run("ends")
             resources.callback(lab.down)
             site = Hosts(lab, *given)
         elif platform == "pods":

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import os
 import shutil
 import signal
 import sys
@@ -38,7 +37,7 @@ def play(options, cuts, release=None):
     directory = Path(tempfile.mkdtemp(prefix=f"power-{options.seed}-", dir=options.logs)).resolve()
     source = check_out(release, directory / "release").parent if release else ROOT / "src"
     signal.signal(signal.SIGTERM, signal.default_int_handler)
-    lab = Lab(f"power-{os.getpid()}")
+    lab = Lab.of_this_run("power")
     try:
         for verdict in search(lab, cuts, directory, source):
             print(verdict, flush=True)

@@ -27,18 +27,15 @@ pytestmark = [pytest.mark.long, pytest.mark.lab, pytest.mark.timeout(600)]
 
 
 @pytest.mark.parametrize("role", ROLES)
-def test_scenario(role: str, tmp_path: Path) -> None:
-    reason = Lab.available()
-    if reason:
-        pytest.skip(reason)
+def test_scenario(role: str, tmp_path: Path, lab: Lab) -> None:
     bin_ = Path(sys.executable).parent
     environ = os.environ | {
         "LC_ALL": "C.UTF-8",
         "PATH": f"{bin_}:{os.environ['PATH']}",
         "ANSIBLE_HOME": str(tmp_path / "home"),
         "NO_COLOR": "1",
+        "SHARDWRIGHT_LAB": lab.name,
     }
-    environ.pop("SHARDWRIGHT_LAB", None)
     done = subprocess.run(
         [str(bin_ / "molecule"), "test", "-s", role],
         cwd=COLLECTION,

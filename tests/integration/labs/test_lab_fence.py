@@ -1,4 +1,4 @@
-"""Nothing meant for a lab leaves the machine when the lab is down, and no route stays.
+"""Nothing meant for a lab leaves the machine when the lab is gone, and no two runs share a lab.
 
 The machine is a network namespace. Its default route leads to a link that ends in it, and a rule counts the packets.
 """
@@ -17,7 +17,6 @@ import pytest
 from tests.kit.lab import Lab
 from tests.kit.lab.common import TOOLS, install_missing, run
 from tests.kit.projects.environments import CANARY, ROOT, SHARDWRIGHT
-from tests.kit.waiting import wait_for
 
 pytestmark = pytest.mark.lab
 
@@ -52,11 +51,17 @@ net = network.network_of(lab.home)
 net.up(1)
 print(net.address(0), f"{net.prefix}.65.2", net.service(1), f"{net.prefix}.192.1", flush=True)
 """
-LEAVE_A_CLIENT = """
-import subprocess, sys
-subprocess.Popen([sys.executable, "-uc", sys.argv[1]], env={}, start_new_session=True)
+OWN_LAB = """
+import sys
+from tests.kit.lab import Lab, network
+lab = Lab.of_this_run("same-file")
 lab.down()
+net = network.network_of(lab.home)
+net.up()
+print(net.bridge, flush=True)
+sys.stdin.read()
 """
+UNFENCE = (sys.executable, "-m", "tests.kit.lab", "unfence")
 CLIENT = """
 import errno, socket, sys
 connections = []
@@ -74,8 +79,7 @@ class Machine:
         self._stack = stack
         first = self._start("unshare", "--net", "--mount", "sh", "-ec", SETUP)
         assert first.stdout.readline() == "ready\n"
-        # It does not get the mark of the labs that this process has used.
-        self._entry = ["prlimit", "--locks=unlimited", "nsenter", f"--target={first.pid}", "--net", "--mount"]
+        self._entry = ["nsenter", f"--target={first.pid}", "--net", "--mount"]
         self._entry += ["env", f"--chdir={ROOT}", f"SHARDWRIGHT_LAB_CACHE={cache}"]
 
     def _start(self, *words: str) -> subprocess.Popen[str]:
@@ -112,38 +116,49 @@ def connect(client: subprocess.Popen[str], address: str) -> str:
 
 
 @pytest.mark.parametrize("up", [HOSTS, KUBERNETES], ids=["hosts", "kubernetes"])
-def test_a_client_that_outlives_its_test_run_fails_on_this_machine(machine: Machine, up: str) -> None:
+def test_a_client_that_starts_after_the_labs_end_fails_until_the_fence_is_removed(machine, up):
     routes = machine.routes()
-    test_run = machine.python(up + LEAVE_A_CLIENT, CLIENT)
-    addresses = test_run.stdout.readline().split()
-    assert test_run.wait(120) == 0
-    next_run = machine.python(up + "lab.down()")
-    assert (next_run.communicate(timeout=120)[0].split(), next_run.returncode) == (addresses, 0)
-    wait_for(lambda: len(now := machine.routes()) == len(set(now)), "the end of the second fence")
+    output = machine.run(sys.executable, "-c", up + "lab.down()")
+    addresses = output.splitlines()[0].split()
+    assert output.count("python3 -m tests.kit.lab unfence") == 1
+    next_output = machine.run(sys.executable, "-c", up + "lab.down()")
+    assert next_output.split() == addresses, "the next lab takes the same addresses, and the notice is not repeated"
 
-    errors = {connect(test_run, address) for address in addresses}
-    assert (errors, machine.packets_sent()) == ({"EHOSTUNREACH"}, 0)
-    connect(test_run, "203.0.113.1")
+    client = machine.python(CLIENT)
+    assert {connect(client, address) for address in addresses} == {"EHOSTUNREACH"}
+    assert machine.packets_sent() == 0
+    connect(client, "203.0.113.1")
     assert machine.packets_sent() > 0, "the counter must see what does leave"
 
-    test_run.stdin.close()
-    wait_for(lambda: machine.routes() == routes, "the routes of before")
+    machine.run(*UNFENCE)
+    assert machine.routes() == routes
 
 
-def test_a_client_from_another_terminal_fails_on_this_machine(machine: Machine) -> None:
-    routes = machine.routes()
-    listen = "import socket; server = socket.create_server(('', 6379)); print(f'{net.prefix}.0.1'); input(); lab.down()"
-    owner, client = machine.python(KUBERNETES + listen), machine.python(CLIENT)
-    addresses = owner.stdout.readline().split()
-    balancer, server = addresses[-1], owner.stdout.readline().strip()
-    assert {connect(client, address) for address in (balancer, server)} == {"EINPROGRESS"}
-    owner.communicate("down\n", timeout=120)
+@pytest.mark.parametrize(("up", "bridge"), [(HOSTS, "swl0"), (KUBERNETES, "swk0")], ids=["hosts", "kubernetes"])
+def test_the_fence_stands_if_a_lab_never_gets_its_down(machine, up, bridge):
+    addresses = machine.run(sys.executable, "-c", up).splitlines()[0].split()
+    assert "wanted no lab" in machine.run(*UNFENCE)
+    assert machine.run("ip", "link", "delete", bridge) == ""
 
-    errors = {connect(client, address) for address in addresses}
-    assert (errors, machine.packets_sent()) == ({"EHOSTUNREACH"}, 0)
+    client = machine.python(CLIENT)
+    assert {connect(client, address) for address in addresses} == {"EHOSTUNREACH"}
+    assert machine.packets_sent() == 0
 
-    client.stdin.close()
-    wait_for(lambda: machine.routes() == routes, "the routes of before")
+
+def test_two_runs_of_one_file_get_two_labs_and_a_third_removes_that_of_a_killed_run(machine):
+    killed = machine.python(OWN_LAB)
+    first_bridge = killed.stdout.readline().strip()
+    second_bridge = machine.python(OWN_LAB).stdout.readline().strip()
+    assert first_bridge != second_bridge
+    assert {first_bridge, second_bridge} <= set(machine.run("ls", "/sys/class/net").split())
+
+    killed.kill()
+    killed.wait(60)
+    machine.run(sys.executable, "-c", "from tests.kit.lab import Lab; Lab.of_this_run('another-file')")
+
+    links = machine.run("ls", "/sys/class/net").split()
+    assert first_bridge not in links
+    assert second_bridge in links
 
 
 @pytest.mark.parametrize("verb", ["status", "deploy"])

@@ -16,7 +16,6 @@ from tests.kit.kubernetes import control_plane, worker
 from tests.kit.kubernetes.build import build_directory, ensure_build
 from tests.kit.kubernetes.network import CONTROL_PLANE, network_of
 from tests.kit.kubernetes.node import Node, filled
-from tests.kit.lab import fence
 from tests.kit.lab.common import LabError, cache_dir, install_missing, locked, run
 from tests.kit.lab.probes import unmet_need
 
@@ -34,7 +33,6 @@ class KubernetesLab:
         self.kubeconfig = self.home / "kubeconfig"
         self._lock = cache_dir() / "kubernetes" / "labs.lock"
         self.say = say
-        fence.mark_clients()
 
     @staticmethod
     def available() -> str | None:
@@ -108,7 +106,6 @@ class KubernetesLab:
         if not (self.home / "network.json").exists():
             return
         network = network_of(self.home)
-        fence.put_up(network.subnet)
         numbers = network.present()
         nodes = [Node(self.home, build_directory(), network, number) for number in numbers]
         for node in nodes:

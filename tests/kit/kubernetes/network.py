@@ -12,7 +12,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from tests.kit.lab.common import LabError, run
-from tests.kit.lab.fence import routed_networks
+from tests.kit.lab.fence import put_up, routed_networks
 
 FIRST, LABS = 160, 32
 CONTROL_PLANE = 0
@@ -78,6 +78,7 @@ class ClusterNetwork:
 
     def up(self, nodes: int) -> None:
         """Create the bridge, and the namespaces of the control plane and the nodes."""
+        put_up(self.subnet)
         run("ip", "link", "add", self.bridge, "type", "bridge", "forward_delay", "0")
         run("ip", "address", "add", f"{self.prefix}.0.1/24", "dev", self.bridge)
         # Without an address of its own, a bridge takes the lowest of its ports. That may change when a guest joins.

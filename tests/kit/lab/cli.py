@@ -8,7 +8,8 @@ import os
 import sys
 import time
 
-from tests.kit.lab.common import LabError
+from tests.kit.lab import fence
+from tests.kit.lab.common import LabError, cache_dir
 from tests.kit.lab.lab import Lab
 from tests.kit.lab.root import SUITES, ensure_layers
 
@@ -20,9 +21,9 @@ def main(argv: list[str] | None = None) -> int:
     """
     options = _parser().parse_args(argv)
     lab = Lab(options.lab, say=lambda text: print(f"lab: {text}", file=sys.stderr, flush=True))
-    reason = Lab.available()
     try:
-        if reason:
+        # Routes stay also on a machine that can't run a lab any more.
+        if options.verb != "unfence" and (reason := Lab.available()):
             raise LabError(reason)
         return _do(options, lab)
     except BrokenPipeError:
@@ -47,6 +48,7 @@ def _parser() -> argparse.ArgumentParser:
             each.add_argument("--fresh", action="store_true", help="throw away what the hosts hold")
         each.add_argument("--suite", choices=SUITES, default="bookworm")
     verb("down", "end all hosts and remove them")
+    verb("unfence", "remove the routes that labs have left; end their clients first")
     for name, about in (
         ("restart", "reboot hosts"),
         ("reset", "reimage hosts"),
@@ -79,6 +81,8 @@ def _do(options: argparse.Namespace, lab: Lab) -> int:
             print(f"lab: {len(hosts)} hosts up in {time.monotonic() - begun:.1f} s")
         case "down":
             lab.down()
+        case "unfence":
+            _unfence()
         case "restart" | "reset" | "stop" | "start":
             getattr(lab, options.verb)(*options.hosts)
         case "isolate":
@@ -102,3 +106,14 @@ def _do(options: argparse.Namespace, lab: Lab) -> int:
         case "known_hosts":
             print(lab.known_hosts)
     return 0
+
+
+def _unfence() -> None:
+    # The fence of a lab that is up must be there when that lab ends.
+    records = [*cache_dir().glob("labs/*/network.json"), *cache_dir().glob("kubernetes/labs/*/network.json")]
+    if records:
+        names = ", ".join(str(record.parent.relative_to(cache_dir())) for record in records)
+        raise LabError(f"found {names}, wanted no lab. End each with `--lab NAME down` first")
+    for addresses in fence.fences():
+        fence.take_down(addresses)
+        print(f"lab: removed the route to {addresses}")

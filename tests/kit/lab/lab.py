@@ -16,7 +16,6 @@ from contextlib import contextmanager
 from dataclasses import dataclass, field
 from pathlib import Path
 
-from tests.kit.lab import fence
 from tests.kit.lab.common import DEFAULT_LAB, TOOLS, LabError, cache_dir, locked, run, wait_for
 from tests.kit.lab.faults import Faults
 from tests.kit.lab.machine import Machine
@@ -88,7 +87,16 @@ class Lab:
         self._lock = cache_dir() / "labs" / f"{self.name}.lock"
         self._say = say
         self.faults = Faults(self)
-        fence.mark_clients()
+
+    @classmethod
+    def of_this_run(cls, purpose: str) -> Lab:
+        """A lab whose name no other process has. Removes such labs of processes that were killed."""
+        for lock in (cache_dir() / "labs").glob("run-*.lock"):
+            owner = lock.name.split("-")[1]
+            if not Path("/proc", owner).exists():
+                cls(lock.stem).down()
+                lock.unlink(missing_ok=True)
+        return cls(f"run-{os.getpid()}-{purpose}")
 
     @staticmethod
     def available() -> str | None:
@@ -197,7 +205,6 @@ class Lab:
         with self._changing():
             if not (self.home / "network.json").exists():
                 return
-            fence.put_up(self._network().subnet)
             self._each(self._numbers(), lambda number: self._machine(number).discard())
             self._network().down()
             shutil.rmtree(self.home)

@@ -13,7 +13,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from tests.kit.lab.common import DEFAULT_LAB, LabError, cache_dir, locked, run
-from tests.kit.lab.fence import routed_networks
+from tests.kit.lab.fence import put_up, routed_networks
 
 SUBNETS = 64
 FIRST_HOST = 10
@@ -76,6 +76,7 @@ class Network:
 
     def up(self) -> None:
         """Set up the bridge, forwarding and NAT. Skips what already exists."""
+        put_up(self.subnet)
         for name, least in RAISED.items():
             file = Path("/proc/sys") / name
             if file.exists() and int(file.read_text()) < least:
