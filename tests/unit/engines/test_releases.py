@@ -4,11 +4,13 @@ import tomllib
 from dataclasses import replace
 
 import pytest
+import yaml
 from tests.kit.fake_cluster.cluster import FakeCluster
 from tests.kit.projects.environments import ROOT
 from tests.kit.simulation.strategies import topology
 
 from shardwright.engines import Version, is_known_series, newest_advisory
+from shardwright.engines.advisories import known_faults
 from shardwright.engines.releases import PRODUCTS, release_data, released
 from shardwright.members.run_context import RunContext
 from shardwright.modes.cluster.control.run import form_and_verify
@@ -18,12 +20,14 @@ from shardwright.spec.load import loads
 @pytest.mark.parametrize(
     ("engine", "in_a_cluster", "alone"),
     [
-        ("redis 7.0.15", "7.2.17", "7.2.15"),
+        ("redis 7.0.15", "7.2.17", "7.2.16"),
+        ("redis 7.2.15", "7.2.17", "7.2.16"),
         ("redis 8.0.6", "8.2.11", "8.2.10"),
         ("redis 8.10.2", "8.10.3", None),
         ("redis 7.4.12", None, None),
         ("redis 8.12.0", None, None),
-        ("valkey 7.2.16", None, None),
+        ("valkey 7.2.16", "7.2.17", "7.2.17"),
+        ("valkey 7.2.17", None, None),
         ("valkey 8.1.1", "8.1.13", "8.1.13"),
         ("valkey 8.1.13", None, None),
         ("valkey 9.1.2", "9.1.5", "9.1.5"),
@@ -49,6 +53,17 @@ def test_the_rows_are_in_order_and_have_a_source(product):
         assert fixed == sorted(fixed)
         assert all(last.get(one.series, Version(0, 0)) < one for one in fixed)
         last |= {one.series: one for one in fixed}
+
+
+@pytest.mark.parametrize("product", PRODUCTS)
+def test_the_default_image_of_the_chart_has_all_fixes_in_the_table(product):
+    image = yaml.safe_load((ROOT / "charts/shardwright/default-images.yaml").read_text())[product]
+    version = Version.parse(image.rpartition(":")[2])
+    last_fixes = map(Version.parse, release_data()[product]["advisories"][-1]["fixed"])
+    assert version.series in [fix.series for fix in last_fixes], "the makers must still fix its series"
+    assert newest_advisory(product, version, cluster=True) is None
+    assert known_faults(product, version) == []
+    assert is_known_series(product, version)
 
 
 @pytest.mark.parametrize("engine", ["redis 8.12.0", "redis 9.0.0", "valkey 9.2.2", "valkey 10.0.0", "keydb 6.3.4"])
