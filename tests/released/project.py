@@ -22,7 +22,9 @@ HERE = Path(__file__).parent
 BIN = Path(sys.executable).parent
 PLACE = "/srv/project"
 """Where the releases wrote their projects."""
-VERSIONS = sorted(path.stem for path in HERE.glob("*.json"))
+VERSIONS = sorted(path.name.removesuffix(".tar.gz") for path in HERE.glob("*.tar.gz"))
+NAMED = sorted(path.stem for path in HERE.glob("*.json"))
+"""The releases that also have a list of their public names."""
 PASSWORD = "a-throw-away-password-for-fixtures"
 KEYS = {f"key:{number}": f"value {number}" for number in range(100)}
 COLLECTION = "shardwright.deploy"

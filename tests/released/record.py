@@ -1,13 +1,12 @@
-"""Lets the code of a release write its fixtures: VERSION.tar.gz (a user's project) and VERSION.json (public names).
+"""Lets the code of a release write what it stores: VERSION.tar.gz, a user's project.
 
     .venv/bin/python -m tests.released.record 0.2.0
 
-Needs the history of this repository, `age`, `helm`, `cc`, and root: the release runs with a host name, a /srv and a
-loopback of its own, so that the fixtures say nothing about your machine. What it leaves on hosts comes from a lab host.
-Run it once for each release, and never edit what it wrote.
+Needs the history of this repository, `age`, `helm`, `cc`, the exporter, and root: the release runs with a host name,
+a /srv and a loopback of its own, so that the fixtures say nothing about your machine. What it leaves on hosts comes from a
+lab host. Run it once for each release, and never edit what it wrote.
 """
 
-import json
 import os
 import re
 import shutil
@@ -19,9 +18,8 @@ import tempfile
 import tomllib
 from pathlib import Path
 
-import yaml
-from tests.released import examples, marks, members, outage
-from tests.released.project import BIN, COLLECTION, HERE, KEYS, PLACE, Project, helm_values
+from tests.released import examples, marks, members, outage, seals
+from tests.released.project import BIN, HERE, KEYS, PLACE, Project
 
 from shardwright.platforms.hosts.bundle.lookup import default_bundle
 
@@ -32,6 +30,7 @@ RELEASES = {
     "0.4.0": "15d84c56e20b99ce8c748154c1190041f9405601",
     "0.5.0": "02ac0f5118059e522b260d15a9ccc5a81c720da8",
     "0.6.0": "7508721643ad7c9457230ff3f1f93b99e210044c",
+    "0.7.0": "94a7b985ade4c686f243c38c4267782eadf9a244",
 }
 EARLY = ("0.1.0", "0.2.0")
 CODE = Path("/srv/release")
@@ -108,71 +107,6 @@ def write_project(project, commands):
         project.own_volume(project.directory / "manifests", volume, "cache-shard-1-0")
 
 
-def imports():
-    """What users' files import. The page on `shardwright.testing` is left out: that package is gone since 0.2.0."""
-    patterns = (
-        "*.md",
-        "config.py",
-        "docs/**/*.md",
-        "docs/ci/*",
-        "deploy/*.py",
-        "inventories/*/*.py",
-        "roles/*/tasks/*",
-    )
-    paths = [path for pattern in patterns for path in CODE.glob(pattern) if path.name != "testing-kit.md"]
-    found = [one for path in paths for one in re.findall(r"from (shardwright\S*) import ([\w, ]+)", path.read_text())]
-    return sorted({f"from {module} import {name.strip()}" for module, names in found for name in names.split(",")})
-
-
-CONSENTS = "from shardwright.model.hazard_kind import HazardKind; print(*sorted(HazardKind))"
-
-
-def constant(package, name):
-    """The words of a set in the release's source."""
-    source = "\n".join(path.read_text() for path in package.rglob("*.py"))
-    return sorted(re.findall(r'"([\w-]+)"', re.search(rf"^{name} = frozenset\(\n.*?^\)", source, re.M | re.S)[0]))
-
-
-def step_kinds(package):
-    """The values of `kind` in plans. Up to 0.2.0, they were the names of classes."""
-    union = re.search(r"^Step = \((.*?)\)", (package / "model/plan.py").read_text(), re.M | re.S)
-    return sorted(re.findall(r"\w+", union[1]))
-
-
-def later_names(project):
-    """What releases offer since 0.3.0."""
-    steps = "from shardwright.report.step_kinds import KINDS; print(*sorted(KINDS.values()))"
-    return {
-        "steps": project.python(steps).stdout.split(),
-        "options": project.options(),
-        "functions": project.functions(),
-        "fact": project.fact(),
-        "helm": helm_values(CODE / "charts/shardwright"),
-    }
-
-
-def data_names(project, package):
-    if project.version in EARLY:
-        return constant(package, "NAMES")
-    return sorted({name for names in project.options().values() for name in names} - {"out"})  # no script saves a plan
-
-
-def ansible_names(project):
-    collection = CODE / "ansible_collections/shardwright/deploy"
-    names = {"inventory": project.inventory(CODE), "plugins": {}, "playbooks": {}, "roles": {}}
-    for kind, folder in (("module", "modules"), ("lookup", "lookup"), ("inventory", "inventory")):
-        plugins = sorted(path.stem for path in collection.glob(f"plugins/{folder}/*.py"))
-        names["plugins"][kind] = project.plugins(CODE, kind, plugins)
-    for path in sorted(collection.glob("playbooks/*.yml")):
-        names["playbooks"][f"{COLLECTION}.{path.stem}"] = project.tags(CODE, f"{COLLECTION}.{path.stem}")
-    names["playbooks"]["roles/site.yml"] = project.tags(CODE, CODE / "roles/site.yml")
-    for path in sorted(collection.glob("roles/*/meta/argument_specs.yml")):
-        options = yaml.safe_load(path.read_text())["argument_specs"]["main"]["options"]
-        results = re.findall(r"register: (\w+)", (path.parents[1] / "tasks/main.yml").read_text())
-        names["roles"][path.parents[1].name] = sorted({*options, *results})
-    return names
-
-
 def pack(project):
     def neutral(entry):
         path = Path(entry.name)
@@ -194,24 +128,10 @@ def record(version, host_files):
     assert project.python("import shardwright; print(shardwright.__file__)").stdout.startswith(str(CODE))
     old = version == "0.1.0"
     project.python(SMALL_BUNDLE, "shardwright.engines.bundle" if old else "shardwright.platforms.hosts.bundle")
-    codes = "from shardwright.report.codes import catalogue; print(*sorted(catalogue()))"
-    if old:
-        codes = "from shardwright.core.explaining import codes; print(*codes())"
-    has_kinds = (package / "model/hazard_kind.py").exists()  # since the release after 0.3.0
-    commands = project.commands()
-    with_json = [c.removeprefix("shardwright ").removesuffix(" --json") for c in commands if c.endswith(" --json")]
     try:
-        write_project(project, commands)
-        names = {
-            "imports": imports(),
-            "commands": commands,
-            "data": {name: project.refusal(name) for name in data_names(project, package)},
-            "consents": project.python(CONSENTS).stdout.split() if has_kinds else constant(package, "CONSENTS"),
-            "codes": project.python(codes).stdout.split(),
-            "json": project.json_keys(with_json),
-            "ansible": ansible_names(project),
-            **({"steps": step_kinds(package)} if version in EARLY else later_names(project)),
-        }
+        write_project(project, project.commands())
+        with project.edited():
+            project.shardwright("plan", project.name, "--out", "plan.json", exits=(0, 4))
     finally:
         project.stop()
     if version not in EARLY:
@@ -223,7 +143,8 @@ def record(version, host_files):
         outage.write_all(project)
     if version not in (*EARLY, "0.3.0", "0.4.0", "0.5.0"):
         members.write_all(project)
-    (HERE / f"{version}.json").write_text(json.dumps(names, indent=1) + "\n")
+    if version not in (*EARLY, "0.3.0", "0.4.0", "0.5.0", "0.6.0"):
+        seals.write_all(project)
     pack(project)
 
 

@@ -32,6 +32,7 @@ def test_the_environment_from_init_is_valid(project):
         ("0.4.0", 4, ("[stale-plan]", "cluster.yml has changed")),
         ("0.5.0", 4, ("[stale-plan]", "cluster.yml has changed")),
         ("0.6.0", 4, ("[stale-plan]", "cluster.yml has changed")),
+        ("0.7.0", 4, ("[stale-plan]", "cluster.yml has changed")),
     ],
     indirect=["project"],
 )

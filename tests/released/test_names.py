@@ -6,13 +6,13 @@ from typing import get_args
 import pytest
 import yaml
 from tests.kit.projects.environments import ROOT
-from tests.released.project import MAIN, VERSIONS, helm_values, released, unpack
+from tests.released.project import MAIN, NAMED, VERSIONS, helm_values, released, unpack
 
 from shardwright.frontends.ansible.runs import option_names, variable_of
 from shardwright.model.plan import Step
 from shardwright.report.step_kinds import KINDS
 
-RELEASES = [released(version) for version in VERSIONS]
+RELEASES = [released(version) for version in NAMED]
 ANSIBLE = [release["ansible"] for release in RELEASES]
 ROLES = ROOT / "ansible_collections/shardwright/deploy/roles"
 

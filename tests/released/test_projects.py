@@ -7,7 +7,7 @@ import shutil
 import pytest
 import redis
 from tests.kit.ports import block, fixed_ports
-from tests.released.project import KEYS, VERSIONS, released, since, unpack
+from tests.released.project import KEYS, NAMED, VERSIONS, released, unpack
 
 from shardwright.platforms.hosts.bundle.lookup import default_bundle
 
@@ -15,7 +15,7 @@ pytestmark = pytest.mark.engine
 
 NEEDS_AGE = pytest.mark.skipif(not shutil.which("age"), reason="age is not installed")
 NEWEST = pytest.mark.parametrize("running", VERSIONS[-1:], indirect=True)
-REFUSALS = {name: code for version in VERSIONS for name, code in released(version)["data"].items()}
+REFUSALS = {name: code for version in NAMED for name, code in released(version)["data"].items()}
 
 
 def with_engine(version, directory):
@@ -85,7 +85,7 @@ def test_clients_that_trust_the_old_ca_connect(running, tmp_path):
 
 @NEWEST
 def test_json_keys(running):
-    releases = [released(version)["json"] for version in VERSIONS]
+    releases = [released(version)["json"] for version in NAMED]
     found = running.json_keys([name for name in releases[-1] if "." not in name])
     missing = set()
     for documents in releases:
@@ -96,12 +96,12 @@ def test_json_keys(running):
 
 @NEWEST
 def test_keys_of_the_fact(running):
-    assert {key for version in since("0.3.0") for key in released(version)["fact"]} - set(running.fact()) == set()
+    assert {key for version in NAMED for key in released(version).get("fact", ())} - set(running.fact()) == set()
 
 
 @NEWEST
 def test_consents(running):
-    consents = {consent for version in VERSIONS for consent in released(version)["consents"]}
+    consents = {consent for version in NAMED for consent in released(version)["consents"]}
     running.shardwright("apply", running.name, "--dry", *(f"--allow={consent}" for consent in consents))
     assert "[consent-unknown]" in running.shardwright("apply", running.name, "--allow=nonsense", exits=(2,)).stderr
 

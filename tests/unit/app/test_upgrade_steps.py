@@ -18,7 +18,7 @@ SINCE_0_5 = ["older copies", "members", "host keys"]
 
 @pytest.mark.parametrize(
     ("release", "version"),
-    [("0.3.0", "0.4.0 or earlier"), ("0.4.0", "0.4.0 or earlier"), ("0.5.0",) * 2, ("0.6.0",) * 2],
+    [("0.3.0", "0.4.0 or earlier"), ("0.4.0", "0.4.0 or earlier"), ("0.5.0",) * 2, ("0.6.0",) * 2, ("0.7.0",) * 2],
 )
 def test_the_guard_of_each_release_tells_its_version(release, version):
     words = ["git", "show", f"{RELEASES[release]}:templates/sh/guard.sh.j2"]
