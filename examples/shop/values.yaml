@@ -12,7 +12,7 @@ global:
 # One server without a password, which evicts old keys. Clients can't flush it.
 cache:
   enabled: true
-  image: &tool registry.example.com/shardwright:0.7.0
+  image: &tool registry.example.com/shardwright:0.8.0
   allow: [restarts-without-replica]
   cluster:
     name: "{{ .Release.Name }}-cache"

@@ -24,4 +24,4 @@ selinux=''
 exposed='' # the type of the Services for clients outside Kubernetes
 layout=$(printf '%s\n' 'mode sentinel' 'service_manager systemd' 'paths.config /etc/shardwright' 'paths.run /run/shardwright')
 inside='' outside='' # no NAT
-# version: 0.7.0
+# version: 0.8.0
