@@ -12,6 +12,7 @@ from tests.kit.fake_kubernetes.operations import PASSWORD, RESTARTS
 from tests.kit.fake_kubernetes.runs import Deployment, deployed
 from tests.kit.monitoring.sidecar_login import SIDECAR, password_in
 
+from shardwright.errors import ObservationError
 from shardwright.model.run import Command
 
 LONG = pytest.mark.long
@@ -68,6 +69,41 @@ def test_a_deleted_secret_comes_back_with_the_same_password(name):
     deployment.api.remove("Secret", name)
     assert deployment.deploy(allow=RESTARTS).report.healthy
     assert secret(deployment, name) == before
+
+
+@pytest.mark.parametrize("deleted", [("cache-sidecars",), pytest.param(("cache-sidecars", "cache"), marks=LONG)])
+def test_a_seal_that_does_not_open_changes_no_password(deleted):
+    deployment = deployed("standalone", EXPORTER)
+    password = exporters_password(deployment)
+    assert deployment.deploy(PASSWORD).report.healthy
+    for name in deleted:
+        deployment.api.remove("Secret", name)
+    server = deployment.kubernetes.server(*deployment.kubernetes.members)
+
+    deployment.run(Command.APPLY)  # the commit is reverted
+    assert server.users[SIDECAR].accepts(password)
+    assert deployment.deploy(allow=RESTARTS).report.healthy
+    assert exporters_password(deployment) == password
+    assert accepts(secret(deployment, "cache")["server.conf"], SIDECAR, password)
+
+
+def test_a_deploy_changes_nothing_if_the_pods_do_not_tell_the_password_either(monkeypatch):
+    def forbidden(*_):
+        raise OSError("pods/exec is forbidden")
+
+    deployment = deployed("standalone", EXPORTER)
+    password = exporters_password(deployment)
+    deployment.deploy(PASSWORD)
+    deployment.api.remove("Secret", "cache-sidecars")
+    deployment.api.writes.clear()
+    monkeypatch.setattr(deployment.kubernetes, "script", forbidden)
+    with pytest.raises(ObservationError, match="pods/exec is forbidden") as refusal:
+        deployment.deploy(allow=RESTARTS)
+    assert deployment.api.writes == []
+    assert "security.previous" in refusal.value.hint
+
+    deployment.deploy({"security": {"previous": {"env": "NEXT"}}}, allow=RESTARTS)
+    assert exporters_password(deployment) == password
 
 
 @pytest.mark.parametrize("effects", [8, *(pytest.param(number, marks=LONG) for number in (1, 4, 7, 9))])

@@ -97,7 +97,8 @@ def _completed_by_servers(
 
         environment = measured_by_servers(new_session(environment, platform))
     if needs_sidecar_password(spec, request.command):
-        environment = with_found_password(environment, password_on_servers(new_session(environment, platform)))
+        password = password_on_servers(new_session(environment, platform))
+        environment = with_found_password(environment, password, verb_of(request))
     if not needs_identity(spec, request.command):
         return environment
     session = new_session(environment, platform)

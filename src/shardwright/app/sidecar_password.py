@@ -1,6 +1,6 @@
 """Finds the password of `Security.sidecar` before a run plans anything. See `server.sidecar_user`.
 
-If nothing has one, the run takes a new one. The servers then differ from `cluster.yml` until a deploy has set it.
+Only a deploy can give the sidecars a password, so only a deploy sets a new one on the servers.
 """
 
 from __future__ import annotations
@@ -10,6 +10,7 @@ from dataclasses import replace
 from shardwright.app.environment import Environment
 from shardwright.app.member_identity import WITHOUT_MEMBER_LOGINS, server_replies
 from shardwright.app.session import Session
+from shardwright.app.verbs import Lock, Verb
 from shardwright.model.auth_state import SIDECAR
 from shardwright.model.run import Command
 from shardwright.model.secret import Secret
@@ -49,6 +50,16 @@ def password_in(text: str, spec: ClusterSpec) -> Secret | None:
     return commonest_password(unsealed(text.splitlines(), spec.security))
 
 
-def with_found_password(environment: Environment, password: Secret | None) -> Environment:
-    """The environment with this password for its sidecars, or with a new one."""
+def takes_new_password(verb: Verb) -> bool:
+    """Whether a run that has found no password takes a new one. Otherwise it leaves the user as it is.
+
+    A run that changes nothing takes one to report that the servers differ from `cluster.yml`.
+    """
+    return verb.installs or verb.lock is Lock.NEVER
+
+
+def with_found_password(environment: Environment, password: Secret | None, verb: Verb) -> Environment:
+    """The environment with this password for its sidecars. For None, see `takes_new_password`."""
+    if password is None and not takes_new_password(verb):
+        return environment
     return replace(environment, spec=with_sidecar_password(environment.spec, password or environment.new_password()))

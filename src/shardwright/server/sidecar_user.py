@@ -4,6 +4,8 @@ Its password is random, and no checkout keeps it. But each run needs it, also on
 new one. So the user carries an encrypted copy of it, the *seal*, which is written like the hash of a second password.
 Nobody knows a password with that hash. Whoever has a password of `cluster.yml` and the user's line, from ACL LIST or
 from a file, can open the seal. A new password of `cluster.yml` changes the seal, and leaves the sidecars alone.
+
+A seal that does not open says nothing about the password: a reverted commit leaves such a seal.
 """
 
 from __future__ import annotations
@@ -20,6 +22,7 @@ from shardwright.engines.acl_roles import Role, grants
 from shardwright.model.auth_state import SIDECAR
 from shardwright.model.secret import Secret
 from shardwright.server.accounts import hash_of, users_of
+from shardwright.server.users import Users
 from shardwright.spec.model import ClusterSpec, Security
 
 FORMAT = 1
@@ -52,6 +55,19 @@ def unsealed(lines: Iterable[str], security: Security) -> list[Secret]:
         if line.startswith(f"user {SIDECAR} "):
             passwords += _open_seals(users_of([line.encode()])[SIDECAR].hashes, security)
     return passwords
+
+
+def is_accepted(password: Secret, lines: Iterable[str]) -> bool:
+    """Whether one of these `user` lines has the hash of this password."""
+    return any(f"#{hash_of(password)}" in line.split() for line in lines)
+
+
+def has_other_password(members: Iterable[Users], security: Security) -> bool:
+    """Whether the user can log in to some of these members, but to none with the password that this run has taken."""
+    if security.sidecar is None or security.sidecar.password is None:
+        return False
+    hashes = {digest for users in members if SIDECAR in users for digest in users[SIDECAR].hashes}
+    return bool(hashes) and hash_of(security.sidecar.password) not in hashes
 
 
 def former_watchers(configuration: str, security: Security) -> set[str]:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import re
 import shutil
 import subprocess
 
@@ -17,7 +18,6 @@ from tests.kit.waiting import wait_for
 CLI = shutil.which("valkey-cli") or shutil.which("redis-cli")
 pytestmark = [
     pytest.mark.engine,
-    pytest.mark.long,
     pytest.mark.timeout(900),
     pytest.mark.skipif(
         not (EXPORTER.exists() and shutil.which("haproxy") and CLI), reason="no exporter, haproxy or CLI"
@@ -91,6 +91,7 @@ def assert_routed(ports, password):
             assert client.set("through", port)
 
 
+@pytest.mark.long
 def test_sidecars_work_may_only_watch_and_outlast_a_new_password(local):
     spec, ports = sentinels(local), local.ports[:3]
     exporters = [port + EXPORTERS + distance for port in ports for distance in (0, SENTINELS)]
@@ -122,6 +123,26 @@ def test_sidecars_work_may_only_watch_and_outlast_a_new_password(local):
     run(local, spec.replace(PASSWORD, "password: {env: NEXT_PASSWORD}"), "drift")
 
 
+@pytest.mark.parametrize("with_exporters", [False, pytest.param(True, marks=pytest.mark.long)])
+def test_the_password_outlasts_a_reverted_change_of_the_password(local, with_exporters):
+    spec, ports = sentinels(local), local.ports[:3]
+    if not with_exporters:
+        spec = spec.replace(f"exporter: {{port_offset: {EXPORTERS}}}\n", "")
+    run(local, spec, "deploy")
+    script = local.config(ports[0] + PROXIES)
+    secret = bytes.fromhex(re.search(r"send-binary (\w+)", script)[1]).split()[-1].decode()
+    run(local, spec.replace(PASSWORD, CHANGING), "deploy")
+
+    for verb in ("apply", "deploy"):
+        assert secret not in run(local, spec, verb)
+        assert local.config(ports[0] + PROXIES) == script
+        for port in ports:
+            assert logs_in("127.0.0.1", port, secret, SIDECAR), verb
+            assert "redis_version" in cli(port + SENTINELS, secret, "INFO server"), verb
+    assert_routed(ports, CANARY)
+
+
+@pytest.mark.long
 def test_proxies_route_while_a_user_is_declared_and_removed(local):
     spec, ports = sentinels(local), local.ports[:3]
     run(local, spec, "deploy")
@@ -140,6 +161,7 @@ def test_proxies_route_while_a_user_is_declared_and_removed(local):
     assert_routed(ports, CANARY)
 
 
+@pytest.mark.long
 def test_the_password_outlasts_a_crash_and_a_deleted_user(local):
     spec, port = standalone(local), local.ports[0]
     run(local, spec, "deploy")
@@ -151,11 +173,15 @@ def test_the_password_outlasts_a_crash_and_a_deleted_user(local):
     with redis.Redis(port=port, password=CANARY) as admin:
         admin.acl_deluser(SIDECAR)
     assert SIDECAR in run(local, spec, "verify", code=1)
+    run(local, spec, "apply")  # a password that it invented would be of no use to the exporter
+    with redis.Redis(port=port, password=CANARY, decode_responses=True) as admin:
+        assert SIDECAR not in admin.acl_users()
     run(local, spec, "deploy")
     assert password_in(local.config(port + EXPORTERS)) == secret
     assert_scraped(port + EXPORTERS)
 
 
+@pytest.mark.long
 def test_a_cluster_gets_exporters_and_is_rebuilt_with_them(local):
     spec = local.spec(f"exporter: {{port_offset: {SENTINELS}}}")
     exporters = [port + SENTINELS for port in local.ports]

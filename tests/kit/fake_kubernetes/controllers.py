@@ -26,6 +26,8 @@ ENGINES = {
 }
 """The images that the nodes can pull, with product and version."""
 _KEPT_CLASS = {"annotations": {"storageclass.kubernetes.io/is-default-class": "true"}, "name": "kept"}
+_SIDECARS = "/sidecars/etc/shardwright"
+"""Where `Sandbox.files` has the files that only the containers of sidecars see."""
 
 
 @dataclass
@@ -119,8 +121,9 @@ class FakeKubernetes:
         sandbox = self.sandboxes.get(name)
         files, is_whole = dict(sandbox.files) if sandbox else {}, True
         volumes = {volume["name"]: volume for volume in pod["spec"]["volumes"]}
-        for mount in server_of(pod)["volumeMounts"]:
-            volume, directory = volumes[mount["name"]], mount["mountPath"]
+        mounts = [(mount["name"], mount["mountPath"]) for mount in server_of(pod)["volumeMounts"]]
+        for volume_name, directory in mounts + [("sidecars", _SIDECARS)] * ("sidecars" in volumes):
+            volume = volumes[volume_name]
             if "configMap" in volume:
                 found = self.api.objects["ConfigMap"].get(volume["configMap"]["name"])
             elif "secret" in volume:
@@ -128,7 +131,7 @@ class FakeKubernetes:
             else:
                 continue
             if found is None:
-                is_whole = False
+                is_whole = is_whole and directory == _SIDECARS
                 continue
             files = {path: text for path, text in files.items() if not path.startswith(f"{directory}/")}
             for key, text in found["data"].items():
@@ -149,6 +152,8 @@ class FakeKubernetes:
         """The lines that a script prints in a pod."""
         if text.endswith("--version"):
             return [_version_line(server_of(self.api.objects["Pod"][pod])["image"])]
+        if text.startswith("cat /etc/shardwright/password"):
+            return [self.sandboxes[pod].files.get(f"{_SIDECARS}/password", "cat: No such file or directory")]
         if directory := re.match(r"cd (\S+) && for f in", text):
             lines = []
             for path, content in self.mount(pod).items():

@@ -63,6 +63,14 @@ def awaits_servers(session: Session, error: ShardwrightError) -> bool:
     return error.code in _NOT_STARTED and any(place.changes for place in places)
 
 
+def check_left_out(session: Session) -> None:
+    """See `Rotation.refuse_left_out`. This comes before the first file, also on a host where nothing runs yet."""
+    security, servers = session.environment.spec.security, session.environment.servers
+    if session.platform.left_out and security.closed:
+        with session.rotation() as rotation:
+            rotation.refuse_left_out(rotation.survey_users(seat for seat in servers.nodes if seat not in session.down))
+
+
 def check_new_files(session: Session, running: Sequence[Seat], refusals: list[ShardwrightError]) -> Sequence[Seat]:
     """Add to `refusals` why these servers can't take their new files. For the result, see `refuse_harmful_settings`."""
     losing_modules: Sequence[Seat] = ()

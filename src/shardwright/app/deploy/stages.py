@@ -297,6 +297,8 @@ class Deploy:
 
     def _refusals_of_servers(self, earlier: Sequence[ShardwrightError]) -> list[ShardwrightError]:
         session, refusals = self.session, [*earlier]
+        with collected(refusals):
+            server_plan.check_left_out(session)
         self.rewritten = session.site.rewriting()
         if self.rewritten:
             session.add_servers(self.rewritten)

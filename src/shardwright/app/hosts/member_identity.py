@@ -14,10 +14,10 @@ from shardwright.app.session import Session
 from shardwright.app.sidecar_password import needs_sidecar_password, password_on_servers, with_found_password
 from shardwright.model.secret import Secret
 from shardwright.parallel import run_parallel
-from shardwright.platforms.hosts.control.member_logins import MemberLogins, read_member_logins
+from shardwright.platforms.hosts.control.member_logins import MemberLogins, read_member_logins, read_sidecar_password
 from shardwright.ports import Shell
-from shardwright.server.sidecar_user import commonest_password, unsealed
-from shardwright.spec.model import HostSpec
+from shardwright.server.sidecar_user import commonest_password, is_accepted, unsealed
+from shardwright.spec.model import ClusterSpec, HostSpec
 
 
 def identified_on_hosts(session: Session, hosts: Sequence[HostSpec], shell: Shell) -> Environment:
@@ -31,11 +31,13 @@ def identified_on_hosts(session: Session, hosts: Sequence[HostSpec], shell: Shel
     if has_identity:
         environment = _identified(session, hosts, answers)
     if has_sidecar:
-        environment = with_found_password(environment, _sidecar_password(session, [*filter(None, answers)]))
+        password = _sealed_password(session, [*filter(None, answers)])
+        password = password or _password_in_scripts(spec, hosts, answers, shell)
+        environment = with_found_password(environment, password, session.verb)
     return environment
 
 
-def _sidecar_password(session: Session, hosts: Sequence[MemberLogins]) -> Secret | None:
+def _sealed_password(session: Session, hosts: Sequence[MemberLogins]) -> Secret | None:
     spec = session.environment.spec
     in_files = unsealed((line for host in hosts for line in host.sidecar_lines), spec.security)
     if len(hosts) == len(spec.hosts):
@@ -44,6 +46,20 @@ def _sidecar_password(session: Session, hosts: Sequence[MemberLogins]) -> Secret
             return commonest_password(in_files)
     # The servers are all that runs on different hosts have in common. And they get a password before their files.
     return password_on_servers(session) or commonest_password(in_files)
+
+
+def _password_in_scripts(
+    spec: ClusterSpec, hosts: Sequence[HostSpec], answers: Sequence[MemberLogins | None], shell: Shell
+) -> Secret | None:
+    """After a reverted change of a password, the seal needs one that `cluster.yml` no longer has."""
+    for host, logins in zip(hosts, answers, strict=True):
+        if logins is None or not logins.sidecar_lines:
+            continue
+        password = read_sidecar_password(spec, host, shell)
+        # The scripts may still log in as a user of cluster.yml.
+        if password is not None and is_accepted(password, logins.sidecar_lines):
+            return password
+    return None
 
 
 def _identified(session: Session, hosts: Sequence[HostSpec], answers: Sequence[MemberLogins | None]) -> Environment:

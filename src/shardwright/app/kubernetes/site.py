@@ -107,7 +107,7 @@ def open_pods(
                 spec = replace(spec, kubernetes=replace(pods_of(spec), name_taken=True))
             spec = with_member_identity(api, spec, installs=verb.installs)
             if needs_sidecar_password(spec, command):
-                spec = with_sidecar_login(api, spec)
+                spec = with_sidecar_login(api, spec, verb)
             environment = _with_certificates(replace(environment, spec=spec), request, api)
         if command is Command.APPLY:
             outside.require_deployed(spec)

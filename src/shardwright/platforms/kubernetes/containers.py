@@ -18,7 +18,7 @@ CONFIG = "/run/shardwright"
 CERTIFICATES = "/etc/shardwright-tls"
 """Directory with the Secret that has the certificate. The kubelet updates it while the server runs."""
 SIDECAR_PASSWORD = "password"  # noqa: S105 - a key's name
-"""The key of `sidecar_secret` that has the password of `Security.sidecar`. No container reads it."""
+"""The key of `sidecar_secret` that has the password of `Security.sidecar`. Only runs read it."""
 _PORT_NAMES = {"server-exporter": "metrics", "sentinel-exporter": "sentinel-metric"}
 """Ports that are not named after their process. Kubernetes allows 15 characters."""
 

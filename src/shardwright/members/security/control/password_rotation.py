@@ -18,7 +18,7 @@ from dataclasses import dataclass, field, replace
 from functools import partial
 
 from shardwright.engines.acl_roles import Role
-from shardwright.errors import ApplyError, ObservationError
+from shardwright.errors import ApplyError, ObservationError, PlanError
 from shardwright.members.applied_phases import PhaseRecord
 from shardwright.members.phase_frame import PhaseFrame
 from shardwright.members.replication.control.blocked_servers import refuse_blocked
@@ -56,6 +56,7 @@ from shardwright.server.logins import (
     use_commands,
     valid,
 )
+from shardwright.server.sidecar_user import has_other_password
 from shardwright.server.users import set_commands
 from shardwright.spec.model import Security
 
@@ -224,6 +225,7 @@ class Rotation:
         if found.refusing:
             raise refused(found.refusing, self.security)
         self.refuse_strangers(found)
+        self.refuse_left_out(found)
         if not any(self.forecast(found)[0]):
             return found.open
         if found.unheard:
@@ -270,6 +272,22 @@ class Rotation:
         hazard = Hazard(HazardKind.OPENS_FOREIGN_DATA, strangers[0].name, text)
         if refusal := missing_consent([hazard], self.allowed, "the plan"):
             raise refusal
+
+    def refuse_left_out(self, found: Survey) -> None:
+        """Refuse a change that would lock out the hosts that this run leaves out.
+
+        Raises:
+            PlanError: ``host-left-out``.
+        """
+        if self.retires:
+            return
+        members = [listed_users(replies) for replies in found.replies.values()]
+        if has_other_password(members, self.security):
+            text = (
+                "the hosts of this run don't have the password of the exporters and proxies, and no password in "
+                "cluster.yml opens the servers' encrypted copy. A new one would lock out those on the other hosts"
+            )
+            raise PlanError("host-left-out", text, hint="run it again on all hosts, without --limit")
 
     def _save_added_user(self, found: Survey, progress: Progress) -> None:
         login = self.security.replication

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import re
+import secrets
 import shlex
 from collections.abc import Collection
 from dataclasses import dataclass, field
@@ -9,6 +11,7 @@ from ipaddress import ip_address
 
 from shardwright.errors import ShardwrightError
 from shardwright.model.auth_state import MEMBER_PREFIX, SIDECAR, identity_in
+from shardwright.model.secret import Secret
 from shardwright.platforms.hosts.blueprint.paths import HostPaths
 from shardwright.platforms.hosts.state.host_questions import script_text
 from shardwright.platforms.hosts.state.parse import proc_address
@@ -70,3 +73,19 @@ def read_member_logins(spec: ClusterSpec, host: HostSpec, ports: Collection[int]
         any(f"{port}.give-back" in notes for port in ports),
         tuple(sidecar_lines),
     )
+
+
+def read_sidecar_password(spec: ClusterSpec, host: HostSpec, shell: Shell) -> Secret | None:
+    """The password in the start scripts of a host's exporters and proxies; None if they have none of ours.
+
+    Raises:
+        ObservationError: see `Shell.read`.
+    """
+    directory, pad = shlex.quote(str(HostPaths.of(spec).config)), secrets.token_hex(64)
+    output = shell.read(host, f"set -- {directory} {pad}\n{script_text('sidecar_password.sh')}", seconds=SECONDS)
+    masked = next((line for line in output.lines if re.fullmatch("([0-9a-f]{64}){1,2}", line)), None)
+    if masked is None:
+        return None
+    digits = "".join(f"{(int(digit, 16) - int(offset, 16)) % 16:x}" for digit, offset in zip(masked, pad, strict=False))
+    is_of_haproxy = len(digits) == len(pad)
+    return Secret(bytes.fromhex(digits).decode(errors="replace") if is_of_haproxy else digits)
