@@ -1,12 +1,14 @@
 """The help lists each command once, with its effect and a whole sentence."""
 
 import re
+import shlex
 
 import click
 import pytest
 from click.testing import CliRunner
 
 from shardwright.frontends.cli import main
+from shardwright.frontends.cli.examples import EXAMPLES
 
 GROUPS = [name for name, command in main.commands.items() if isinstance(command, click.Group)]
 
@@ -50,3 +52,19 @@ def test_commands_that_destroy_say_so():
 def test_a_shared_flag_is_explained_for_its_own_command():
     assert "backup" not in help_of("prune")
     assert "engine" not in help_of("backup", "create")
+
+
+@pytest.mark.parametrize("name", EXAMPLES)
+def test_the_examples_of_the_help_parse(name, monkeypatch, tmp_path):
+    monkeypatch.chdir(tmp_path)
+    for file in ("cache.yml", "inventory.py", "plan.json"):
+        (tmp_path / file).touch()
+    printed = re.findall(r"(?m)^ {4}shardwright (.*)$", CliRunner().invoke(main, [name, "--help"]).output)
+    assert printed
+    invoked = []
+    monkeypatch.setattr(click.Command, "invoke", lambda command, _: invoked.append(command.name))
+    for example in printed:
+        invoked.clear()
+        result = CliRunner().invoke(main, shlex.split(example))
+        assert result.exit_code == 0, result.output
+        assert name in invoked

@@ -14,6 +14,7 @@ import click
 
 from shardwright.app.verbs import VERBS
 from shardwright.frontends.cli.command_list import write_commands
+from shardwright.frontends.cli.examples import epilog
 from shardwright.frontends.garbage_collection import collect_rarely
 from shardwright.frontends.open_files import allow_more_files
 from shardwright.model.run import Command
@@ -70,6 +71,7 @@ class _Commands(UserDict[str, Any]):
     def __getitem__(self, name: str) -> Any:
         if self.data[name] is None:
             self.data[name] = _load(name)
+            self.data[name].epilog = epilog(name)
         return self.data[name]
 
 
