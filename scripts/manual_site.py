@@ -26,8 +26,15 @@ _REDIRECT = """<!doctype html>
 <script>location.replace("{target}" + location.hash)</script>
 <a href="{target}">This page has moved.</a>
 """
-_STYLE = ".md-typeset pre > code { white-space: pre-wrap; overflow-wrap: anywhere }\n"
-"""Long commands wrap. Cut off, they would hide their ends, and the comments that warn of what they delete."""
+_STYLE = """\
+.md-typeset pre > code { white-space: pre-wrap; overflow-wrap: anywhere }
+.md-typeset table code { word-break: normal; overflow-wrap: normal }
+.md-grid { max-width: 80rem }
+"""
+"""Long commands wrap. Cut off, they would hide their ends, and the comments that warn of what they delete.
+
+Names in tables stay whole, and pages are wide enough for the table of codes.
+"""
 _COLOURS = (("light", "default", "lucide/sun"), ("dark", "slate", "lucide/moon"))
 
 
