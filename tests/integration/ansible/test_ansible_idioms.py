@@ -86,13 +86,13 @@ def test_a_condition_that_is_false_for_the_first_host_still_deploys(local: Local
 @pytest.mark.long
 def test_each_way_to_call_the_role_previews_the_deploy_or_skips_it(local: Local) -> None:
     group_vars(local, "all.yml", {"shardwright_spec": spec(local)})
-    name, first = {"name": DEPLOY}, "inventory_hostname == ansible_play_hosts[0]"
+    name = {"name": DEPLOY}
     calls = [
         ({"import_role": name, "when": IN_CACHE}, "changed"),
         ({"import_role": name, "when": "false"}, "skipped"),
         ({"include_role": name, "when": IN_CACHE}, "changed"),
         ({"block": [{"import_role": name}], "when": IN_CACHE, "delegate_to": "localhost"}, "changed"),
-        ({"import_role": name, "when": first}, "changed"),
+        ({"include_role": name, "run_once": True}, "changed"),
         ({"import_role": name, "run_once": True}, "changed"),
     ]
     done = play(
@@ -143,6 +143,5 @@ def test_sentinels_are_not_added_without_the_host_of_the_only_server(local: Loca
     )
     with Servers(local.directory / "old", local.ports[:1], password=CANARY, settings={"cluster-enabled": "no"}):
         limited = play(local, [{"roles": [DEPLOY]}], "--limit", "cache-2")
-        chosen = play(local, [{"roles": [{"role": DEPLOY, "when": "inventory_hostname == 'cache-2'"}]}])
-    for done in (limited, chosen):
-        assert ('"code": "host-left-out"' in done.out, local.base.exists()) == (True, False), done
+    assert '"code": "host-left-out"' in limited.out, limited
+    assert not local.base.exists()

@@ -9,63 +9,20 @@ from pathlib import Path
 import pytest
 import yaml
 from tests.kit.projects import other_ansibles
-from tests.kit.projects.ansible_runs import Played
-from tests.kit.projects.environments import CANARY, ROOT, client
+from tests.kit.projects.ansible_project import Project
+from tests.kit.projects.environments import CANARY, ROOT
 from tests.kit.projects.local_cluster import claimed
 
 pytestmark = [pytest.mark.engine, pytest.mark.timeout(900)]
 long = pytest.mark.long
 DEPLOY = "shardwright.deploy.deploy"
 VERSIONS = ("oldest", "locked", "newest")
-LOCAL = {"ansible_connection": "local", "ansible_python_interpreter": "{{ ansible_playbook_python }}"}
 
 
 @pytest.fixture
 def local(tmp_path):
     with claimed(tmp_path) as made:
         yield made
-
-
-class Project:
-    """A user's directory. The play's first host is a web server, which knows nothing of the cluster."""
-
-    def __init__(self, local, programs, hosts=1):
-        self.local, self.directory = local, local.directory
-        self.played = Played(local.directory, (local.directory / "cluster.yml").read_text())
-        self.played.bin = programs
-        self.hosts = {}
-        for number in range(1, hosts + 1):
-            # No ssh listens on these ports. With different ones, this machine may be several hosts.
-            own = {"shardwright_ports": [local.ports[number - 1]], "ansible_port": local.ports[number + 2]}
-            self.hosts[f"h{number}"] = LOCAL | own | {"shardwright_address": f"127.0.0.{number}"}
-        self.spec = {
-            "name": local.name,
-            "engine": "bundled",
-            "hosts": {"group": "cache"},
-            "ssh": {"sudo": False},
-            "service_manager": "direct",
-            "user": "",
-            "paths": {"base": "./base"},
-            "security": {"password": {"env": "SHARDWRIGHT_PASSWORD"}},
-        }
-        self.spec |= {"mode": "standalone"} if hosts == 1 else {"replicas": 0, "spread": "none"}
-        self.variables = {}
-
-    def write(self, play):
-        cache = {"hosts": self.hosts, "vars": {"shardwright_spec": self.spec} | self.variables}
-        groups = {"web": {"hosts": {"web-1": LOCAL}}, "cache": cache}
-        (self.directory / "hosts.yml").write_text(json.dumps({"all": {"children": groups}}))
-        (self.directory / "site.yml").write_text(json.dumps([{"hosts": "all", "gather_facts": False} | play]))
-
-    def play(self, play, *options, **environment):
-        self.write(play)
-        return self.run("ansible-playbook", "-i", "hosts.yml", "site.yml", *options, **environment)
-
-    def run(self, program, *words, **environment):
-        return self.played.ansible(str(self.played.bin / program), *words, timeout=400, **environment)
-
-    def server(self, number=1):
-        return client(f"127.0.0.{number}", self.local.ports[number - 1])
 
 
 def printed(result):
@@ -103,7 +60,7 @@ def test_a_failure_of_one_host_is_never_lost_however_the_role_is_called(local, b
     calls = [
         ({}, "h3"),
         ({"run_once": True}, "web-1"),
-        ({"when": "inventory_hostname == ansible_play_hosts[0]"}, "web-1"),
+        ({"when": "'cache' in group_names"}, "h3"),
     ]
     with socket.create_server(("127.0.0.3", local.ports[2])):
         for keywords, failing in calls:

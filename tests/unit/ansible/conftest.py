@@ -46,6 +46,9 @@ class SmallPlay:
     def variable(self, host, name):
         return self.variables[host].get(name)
 
+    def environment_of(self, host):
+        return self.environment
+
     def execute(self, host, command, stdin, password):
         return self.run(command, stdin)
 

@@ -5,9 +5,9 @@ from __future__ import annotations
 import pytest
 from tests.unit.ansible.conftest import PASSWORD, SmallPlay
 
-from shardwright.errors import PlanError, SpecError
+from shardwright.errors import PlanError
 from shardwright.frontends.ansible import specs
-from shardwright.frontends.ansible.members import PlayCluster, chosen_hosts, is_left_out
+from shardwright.frontends.ansible.members import PlayCluster, is_left_out
 
 SPEC = {
     "name": "cache",
@@ -22,21 +22,6 @@ SPEC = {
 def cluster_of(variables, spec=SPEC, **more) -> PlayCluster:
     play = SmallPlay(variables, environment={"CACHE_PASSWORD": PASSWORD}, **more)
     return PlayCluster(play, specs.load(spec, play))
-
-
-def test_a_password_comes_from_the_play_then_the_process_then_a_variable(monkeypatch: pytest.MonkeyPatch) -> None:
-    def password() -> str:
-        return specs.load(SPEC, play).spec.security.password.reveal()
-
-    play = SmallPlay({"web": {}, "c1": {}})
-    with pytest.raises(SpecError, match="password-env-missing"):
-        password()
-    play.variables["c1"]["cache_password"] = f"variable-{PASSWORD}"
-    assert password() == f"variable-{PASSWORD}"
-    monkeypatch.setenv("CACHE_PASSWORD", f"process-{PASSWORD}")
-    assert password() == f"process-{PASSWORD}"
-    play.environment = {"CACHE_PASSWORD": f"play-{PASSWORD}"}
-    assert password() == f"play-{PASSWORD}"
 
 
 def test_passwords_in_a_variable_spec_are_not_in_its_text() -> None:
@@ -75,13 +60,6 @@ def test_a_cluster_is_left_out_without_its_password_only_if_the_inventory_has_it
     assert is_left_out(SmallPlay(variables, hosts=["web"]), spec)
     assert not is_left_out(SmallPlay(variables, hosts=["web", "x"]), spec)
     assert not is_left_out(SmallPlay({"web": {}, "other": {}}, hosts=["web"]), spec)
-
-
-def test_a_condition_chooses_hosts_unless_it_only_runs_the_role_once() -> None:
-    everyone = {"web": {}, "c1": {}, "c2": {}}
-    assert chosen_hosts(SmallPlay(everyone, host="c2"), ["c2"]) == ["c2"]
-    assert chosen_hosts(SmallPlay(everyone), ["web", "c2"]) == ["web", "c2"]
-    assert chosen_hosts(SmallPlay(everyone), ["web"]) == chosen_hosts(SmallPlay(everyone), []) == [*everyone]
 
 
 def test_two_specs_in_one_play_are_refused() -> None:

@@ -29,7 +29,7 @@ def cluster(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[PlayClu
 
 
 def test_a_short_preview_names_the_option_of_ansible_that_shows_all(cluster: PlayCluster) -> None:
-    assert carry_out(cluster, "deploy", {}, "local")["changed"]
+    assert carry_out(cluster, "deploy", {"local": {}})["changed"]
     output = "\n".join(cluster.play.printed)
     assert (" more (--diff)" in output, "--full" in output) == (True, False)
 
@@ -38,14 +38,14 @@ def test_prune_has_a_variable_of_its_own_and_warns_of_the_shared_one(cluster: Pl
     variables = cluster.play.variables["local"]
     variables["shardwright_keep"] = "many"
     with pytest.raises(ShardwrightError, match="many"):
-        carry_out(cluster, "prune", {}, "local")
+        carry_out(cluster, "prune", {"local": {}})
     assert "set shardwright_prune_keep" in cluster.play.printed[0]
     variables["shardwright_prune_keep"] = 0
-    assert not carry_out(cluster, "prune", {}, "local")["changed"]
+    assert not carry_out(cluster, "prune", {"local": {}})["changed"]
 
 
 def test_drift_fails_in_check_mode_too_with_its_verdict_and_a_code(cluster: PlayCluster) -> None:
-    result = carry_out(cluster, "drift", {}, "local")
+    result = carry_out(cluster, "drift", {"local": {}})
     assert (result["failed"], result["changed"]) == (True, False)
     assert result["code"] in {finding["code"] for finding in result["findings"] if finding["severity"] == "error"}
     assert result["hint"]

@@ -5,10 +5,11 @@ from __future__ import annotations
 from collections.abc import Sequence
 from contextlib import suppress
 from dataclasses import replace
+from functools import cache
 
 from shardwright.app.environment import Environment
 from shardwright.errors import PlanError, ShardwrightError
-from shardwright.frontends.ansible import specs
+from shardwright.frontends.ansible import play_values, specs
 from shardwright.frontends.ansible.connections import PlayConnections
 from shardwright.frontends.ansible.play import Play
 from shardwright.frontends.ansible.play_lock import PlayLock
@@ -71,8 +72,13 @@ class PlayCluster:
             raise _unknown(self.environment, self.play.host)
         return tuple(host for host in hosts if self.name_of(host) in self.play.hosts)
 
+    def names_in_play(self) -> list[str]:
+        """The hosts of the play that belong to the cluster, in the play's order. Raises nothing."""
+        names = set(self.inventory_names().values())
+        return [host for host in self.play.hosts if host in names]
+
     def leader(self) -> str | None:
-        """The first host of the play that belongs to the cluster. Its variables are the options of the run."""
+        """The first host of the play that belongs to the cluster."""
         hosts = self.environment.spec.hosts
         for name in self.play.hosts:
             if self.play.variable(name, "shardwright_host") in [host.name for host in hosts]:
@@ -127,14 +133,43 @@ class PlayCluster:
         )
 
 
-def chosen_hosts(play: Play, including: Sequence[str]) -> Sequence[str]:
-    """The hosts that a role works on, of which `including` have passed its `when`. Empty: the task is in no role.
+def members_of(play: Play, source: specs.Source) -> list[str]:
+    """The hosts of a spec that the inventory has, by their names there. Reads no password.
 
-    A condition for the first host of the play alone is the usual way to run something once, and leaves out no host.
+    Empty for a spec with mistakes: its task reports them.
     """
-    if play.host not in including or list(including) == list(play.hosts[:1]):
-        return play.hosts
-    return including
+    try:
+        if members := play.inventory.members(specs.group_of(source)):
+            return [host.name for host in members]
+        return list(PlayCluster(play, specs.load(source, play, passwords=False)).inventory_names().values())
+    except ShardwrightError:
+        return []
+
+
+def load(play: Play, source: specs.Source, holders: Sequence[str], *, may_install: bool) -> Environment:
+    """Load the environment, with the passwords that the cluster's own hosts have.
+
+    Args:
+        play: the running play.
+        source: the spec.
+        holders: the hosts of the play that have this spec. They stand in if the play has no host of the cluster.
+        may_install: whether new servers may get these passwords.
+
+    Raises:
+        ShardwrightError: the spec has mistakes, or a password differs between two places.
+    """
+
+    @cache
+    def owners() -> list[Sequence[str]]:
+        members = members_of(play, source)
+        if in_play := [host for host in members if host in play.hosts]:
+            return [in_play]  # the others lack what this play has set with set_fact or include_vars
+        # Running servers just refuse a wrong password. New ones would keep it, and either side may have a mere default.
+        if may_install or not members:
+            return [[*members, *holders]]
+        return [members, holders]
+
+    return specs.load(source, play, secret=lambda name: play_values.secret(play, name, owners()))
 
 
 def is_left_out(play: Play, source: specs.Source) -> bool:

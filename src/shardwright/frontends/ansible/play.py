@@ -70,6 +70,10 @@ class Play(Variables, Protocol):
     pid: int
     directory: Path
 
+    def environment_of(self, host: str) -> Mapping[str, str]:
+        """The `environment:` keyword, templated for this host. It lacks what needs a variable that the host lacks."""
+        ...
+
     def execute(self, host: str, command: str, stdin: bytes, password: Secret | None) -> tuple[int, str, str]:
         """Run a command through the host's connection and become plugins; return exit code, stdout and stderr.
 

@@ -25,6 +25,7 @@ from shardwright.errors import PlanError, ShardwrightError
 from shardwright.frontends.ansible.differences import differences
 from shardwright.frontends.ansible.members import PlayCluster
 from shardwright.frontends.ansible.play import Play
+from shardwright.frontends.ansible.play_values import require_same_options
 from shardwright.frontends.ansible.results import Result, outside
 from shardwright.frontends.outcome_text import show_outcome
 from shardwright.frontends.preview_text import warnings_json
@@ -59,26 +60,24 @@ def variable_of(verb: str, option: str) -> str:
     return f"shardwright_{verb}_{option}" if option in role_of(verb).own_variables else f"shardwright_{option}"
 
 
-def carry_out(cluster: PlayCluster, verb: str, given: Mapping[str, Any], host: str) -> Result:
+def carry_out(cluster: PlayCluster, verb: str, arguments: Mapping[str, Mapping[str, Any]]) -> Result:
     """Run the verb on the hosts of the play that belong to the cluster.
 
     Args:
         cluster: the cluster of the play.
         verb: a verb that has a role.
-        given: the arguments of the task. `arguments` are those of the command line.
-        host: the host whose variables give the other options.
+        arguments: those of the task, for each host whose variables give the other options. The one that is called
+            `arguments` has those of the command line.
 
     Raises:
         ShardwrightError: the run was refused, or has failed. An unhealthy cluster is a result with `failed`.
     """
     play, command = cluster.play, Command(verb)
     row, role = VERBS[command], role_of(verb)
-    values = {name: given.get(name) for name in option_names(verb)}
-    values |= {name: _variable(play, host, verb, name) for name, value in values.items() if value is None}
-    dry = play.check and not row.only_reads
-    for name, value in _flags(given.get("arguments") or (), verb):
-        dry = dry or name == "dry"
-        values[name] = [*(values["allow"] or ()), value] if name == "allow" else value
+    options = {host: _options(play, host, verb, given) for host, given in arguments.items()}
+    require_same_options(options)
+    values = next(iter(options.values()))
+    dry = values.pop("dry")
     request = _request(cluster, command, values, dry=dry)
 
     # The roles backup and restore ran the command line once, so released plays give them no hosts, or no become.
@@ -94,6 +93,11 @@ def carry_out(cluster: PlayCluster, verb: str, given: Mapping[str, Any], host: s
     return run_request(cluster, request, hosts, partial(_worded, verb))
 
 
+def accepts_limit(verb: str) -> bool:
+    """Whether --limit chooses the hosts on which the role of this verb works."""
+    return not VERBS[Command(verb)].all_hosts and not role_of(verb).own_login
+
+
 def is_limited(play: Play, verb: str) -> bool:
     """Whether the play has --limit, and the verb needs all hosts."""
     return VERBS[Command(verb)].all_hosts and bool(play.variable(play.host, "ansible_limit"))
@@ -103,6 +107,16 @@ def skipped(play: Play, cluster: str = "the cluster") -> Result:
     """The result of a play that has no host of the cluster."""
     play.warn(f"no host of {cluster} is in this play, so it is skipped")
     return outside()
+
+
+def _options(play: Play, host: str, verb: str, given: Mapping[str, Any]) -> dict[str, Any]:
+    """The options as this host has them, and `dry`."""
+    values = {name: given.get(name) for name in option_names(verb)}
+    values |= {name: _variable(play, host, verb, name) for name, value in values.items() if value is None}
+    values["dry"] = play.check and not VERBS[Command(verb)].only_reads
+    for name, value in _flags(given.get("arguments") or (), verb):
+        values[name] = [*(values["allow"] or ()), value] if name == "allow" else value
+    return values
 
 
 def _variable(play: Play, host: str, verb: str, option: str) -> Any:

@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 import os
-from collections.abc import Iterator, Mapping
+from collections.abc import Callable, ItemsView, Iterable, Iterator, Mapping
+from functools import cache, partial
 from pathlib import Path
 from typing import Any
 
@@ -19,8 +20,16 @@ Source = str | Mapping[str, Any]
 _SOURCES = ("password", "previous", "retired")
 
 
-def load(source: Source, play: Variables, *, passwords: bool = True) -> Environment:
+def load(
+    source: Source, play: Variables, *, passwords: bool = True, secret: Callable[[str], str | None] | None = None
+) -> Environment:
     """Load the environment.
+
+    Args:
+        source: the spec.
+        play: the variables of the play.
+        passwords: whether to read the passwords.
+        secret: reads ``{env: NAME}``. Without it, any host's value will do: no server may get such a password.
 
     Raises:
         SpecError: lists every mistake in the spec.
@@ -28,8 +37,9 @@ def load(source: Source, play: Variables, *, passwords: bool = True) -> Environm
     inline: dict[str, str] = {}
     spec = _without_passwords(source, (), inline) if isinstance(source, Mapping) else _path(source)
     running = play.inventory if play.inventory.hosts else None
+    env = _Passwords(play, inline, cache(secret or partial(_any_value, play)))
     with naming_vanished_hosts(spec, passwords=passwords):
-        return environment.read(spec, passwords=passwords, running=running, env=_Passwords(play, inline))
+        return environment.read(spec, passwords=passwords, running=running, env=env)
 
 
 def group_of(source: Source) -> str:
@@ -51,34 +61,77 @@ def only_one(sources: Mapping[str, Source]) -> Source:
     """
     (first, source), *others = sources.items()
     for host, other in others:
-        paths = isinstance(source, str) and isinstance(other, str)
-        if other != source and not (paths and _path(str(source)) == _path(str(other))):
-            text = f"{first} and {host} have different specs, but a task works on one cluster"
-            raise PlanError("option-refused", text, hint="use one play for each cluster")
+        if _is_same(source, other):
+            continue
+        if isinstance(source, Mapping) and isinstance(other, Mapping) and source.get("name") == other.get("name"):
+            text = f"{first} and {host} have different specs: they differ in {_differing_field(source, other)}"
+            hint = "give all hosts of the cluster the same value, for example in their group_vars"
+            raise PlanError("option-refused", text, hint=f"{hint}; for two clusters, use two plays")
+        text = f"{first} and {host} have different specs, but a task works on one cluster"
+        raise PlanError("option-refused", text, hint="use one play for each cluster")
     return source
+
+
+def distinct(sources: Iterable[Source]) -> list[Source]:
+    """Each of these specs once. Mappings can't be in a set."""
+    found: list[Source] = []
+    for source in sources:
+        if source not in found:
+            found.append(source)
+    return found
+
+
+def _is_same(one: Source, other: Source) -> bool:
+    """Whether both have the same fields, or name the same file."""
+    if isinstance(one, str) and isinstance(other, str):
+        return _path(one) == _path(other)
+    return one == other
+
+
+def _differing_field(one: Mapping[str, Any], other: Mapping[str, Any]) -> str:
+    """The path of the first field that differs. Its values may be passwords."""
+    for name in {**one, **other}:
+        if name not in one or name not in other:
+            return str(name)
+        if one[name] == other[name]:
+            continue
+        if isinstance(one[name], Mapping) and isinstance(other[name], Mapping):
+            return f"{name}.{_differing_field(one[name], other[name])}"
+        return str(name)
+    raise ValueError("the mappings are equal")
 
 
 def _path(text: str) -> Path:
     return Path(os.path.expandvars(text)).expanduser().resolve()
 
 
-class _Passwords(Mapping[str, str]):
-    """What ``{env: NAME}`` reads: the play's `environment:`, our own, then a variable `NAME` or `name` of the play."""
+def _any_value(play: Variables, name: str) -> str | None:
+    if (value := play.environment.get(name, os.environ.get(name))) is not None:
+        return value
+    for host in play.hosts:
+        for variable in (name, name.lower()):
+            if (value := play.variable(host, variable)) is not None:
+                return str(value)
+    return None
 
-    def __init__(self, play: Variables, inline: Mapping[str, str]) -> None:
-        self._play = play
+
+class _Passwords(Mapping[str, str]):
+    """What ``{env: NAME}`` reads: a password that was written into the spec, or what `secret` finds."""
+
+    def __init__(self, play: Variables, inline: Mapping[str, str], secret: Callable[[str], str | None]) -> None:
         self._inline = inline
+        self._secret = secret
         self._environment = {**os.environ, **play.environment}
 
     def __getitem__(self, name: str) -> str:
-        for known in (self._inline, self._environment):
-            if name in known:
-                return known[name]
-        for host in self._play.hosts:
-            for variable in (name, name.lower()):
-                if (value := self._play.variable(host, variable)) is not None:
-                    return str(value)
-        raise KeyError(name)
+        value = self._inline[name] if name in self._inline else self._secret(name)
+        if value is None:
+            raise KeyError(name)
+        return value
+
+    def items(self) -> ItemsView[str, str]:
+        """The environment as it is. A variable such as `user` or `path` has nothing to do with USER or PATH."""
+        return self._environment.items()
 
     def __iter__(self) -> Iterator[str]:
         """Only the environment, which a password's `command` gets."""

@@ -3,7 +3,13 @@
 
 from __future__ import annotations
 
-from ansible_collections.shardwright.deploy.plugins.plugin_utils.acting import STAGES, ActingOnHost, hosts, play_checks
+from ansible_collections.shardwright.deploy.plugins.plugin_utils.acting import (
+    STAGES,
+    ActingOnHost,
+    conditions,
+    hosts,
+    play_checks,
+)
 
 
 class ActionModule(ActingOnHost):
@@ -16,6 +22,11 @@ class ActionModule(ActingOnHost):
         "reports": {"type": "path"},
         "lock": {"type": "bool", "default": False},
     }
+
+    def work(self):
+        if len(self.play.hosts) > 1 and self.play.is_inside_run_once():
+            raise conditions.run_once_refused()
+        return super().work()
 
     def act_on(self, found, host, given):
         writes = not self.play.check and (self.host == self.play.hosts[0] or found.leader() == self.host)

@@ -22,10 +22,21 @@ if not MISSING:
         written_arguments,
     )
 
-    from shardwright.frontends.ansible import by_host, cluster, hosts, members, play_checks, results, runs, specs
+    from shardwright.frontends.ansible import (
+        by_host,
+        cluster,
+        conditions,
+        hosts,
+        members,
+        play_checks,
+        results,
+        runs,
+        specs,
+    )
     from shardwright.report.output import shown
 else:
-    by_host = cluster = hosts = play_checks = None  # the action plugins import them, and must load to show the error
+    # The action plugins import these, and must load to show the error.
+    by_host = cluster = conditions = hosts = play_checks = None
 
 STAGES = ("engine", "mounts", "ownership", "firewall", "files", "kernel", "services", "identities")
 
@@ -61,12 +72,20 @@ class Acting(Action):
     """An action for a whole cluster. `OPTIONS` are its arguments beside `spec`, and `act` gives its result.
 
     With `run_once`, Ansible templates arguments for the first host of the play, which may be a web server that knows
-    nothing of the cluster. So they arrive as written, and are templated here, for the first host of the cluster.
+    nothing of the cluster. So they arrive as written, and are templated here, for the hosts of the cluster.
     """
 
     OPTIONS: dict = {}
     needs_hosts = True
     """Whether it does nothing in a play without hosts of the cluster. Then it reads no password either."""
+    may_install = True
+    """Whether new servers may get the passwords that it reads."""
+    obeys_when = False
+    """Whether a `when` may choose among the hosts of the cluster."""
+    ignores_when = False
+    """Whether it works on the whole cluster if a `when` is true for any host."""
+    has_limit = True
+    """Whether it accepts --limit."""
 
     @classmethod
     def finalize_task_arg(cls, name, value, templar, context):  # noqa: ARG003 - Ansible's signature
@@ -113,10 +132,11 @@ class Acting(Action):
 
     def work(self):
         """The result of the task. Raises the errors of shardwright."""
-        self.sources = {host: spec for host in self.play.hosts if (spec := self.spec_of(host))}
+        self.apply_condition()
+        self.sources = self.specs_of(self.play.hosts)
         if not self.sources:
             return self.without_spec()
-        source = specs.only_one(self.sources)
+        source = self.own_spec()
         if self.needs_hosts and members.is_left_out(self.play, source):
             return runs.skipped(self.play)
         found = self.cluster_of(source)
@@ -124,9 +144,57 @@ class Acting(Action):
             self.host = found.leader() or self.play.host
             return self.act(found, self.arguments(found))
 
+    def apply_condition(self):
+        """Keep only the hosts for which the user's `when` is true. Refuses one that this action can't obey."""
+        play = self.play
+        if self.ignores_when or play_checks.has_own_pace(play.strategy):
+            return  # where hosts run ahead, the others have not come to the condition yet
+        variable = self._task.vars.get("shardwright_reporting_hosts", "all")
+        is_in_role = variable != "all"
+        runs_once = play.is_inside_run_once() or (self._task.run_once and not is_in_role)
+        chosen = self.including(str(variable)) if is_in_role and not runs_once else []
+        if play.host not in chosen:
+            chosen = play.passing_conditions()
+        if play.host not in chosen or len(chosen) == len(play.hosts):
+            return
+        if runs_once or not self.obeys_when:
+            # Hosts of another cluster may be left out. Without a spec, the chosen hosts have no cluster of their own.
+            sources = self.specs_of(chosen) or self.specs_of(play.hosts)
+            for source in specs.distinct(sources.values()):
+                in_play = [host for host in members.members_of(play, source) if host in play.hosts]
+                conditions.require_all_hosts(in_play, chosen, runs_once=runs_once, has_limit=self.has_limit)
+        play.hosts = chosen
+
+    def specs_of(self, hosts):
+        """The spec of each of these hosts that has one."""
+        return {host: spec for host in hosts if (spec := self.spec_of(host))}
+
+    def own_spec(self):
+        """The spec as the cluster's own hosts have it. Other hosts may fill it with mere defaults of its variables."""
+        play, sources = self.play, dict(self.sources)
+        candidates = specs.distinct(sources.values())
+        if len(candidates) == 1 and self.needs_hosts:
+            return candidates[0]
+        for candidate in candidates:
+            own = members.members_of(play, candidate)
+            strangers = [host for host, its in self.sources.items() if its == candidate and host not in own]
+            if not strangers:
+                continue
+            if any(host in play.hosts for host in own):
+                if any(host in self.sources for host in own):
+                    sources = {host: its for host, its in sources.items() if host not in strangers}
+            elif len(candidates) == 1 and isinstance(candidate, Mapping):
+                # As on localhost. This play may have chosen another spec than the inventory gives to those hosts.
+                written = play.written(strangers[0], "shardwright_spec")
+                theirs = self.specs_of(host for host in own if play.written(host, "shardwright_spec") == written)
+                sources = sources | theirs if self.may_install else theirs or sources
+        return specs.only_one(sources or self.sources)
+
     def cluster_of(self, source):
         """The `PlayCluster` of this spec."""
-        self.found = found = members.PlayCluster(self.play, specs.load(source, self.play))
+        holders = [*self.sources] or [self.play.host]
+        environment = members.load(self.play, source, holders, may_install=self.may_install)
+        self.found = found = members.PlayCluster(self.play, environment)
         if play_checks.is_mitogen(self.play.strategy) and found.is_in_inventory():
             raise play_checks.mitogen_refused(self.play.strategy)
         return found
@@ -159,17 +227,30 @@ class Acting(Action):
             return True
 
     def arguments(self, found):
-        """The arguments, templated for `self.host`. The hazards of `shardwright_allow` are always allowed."""
+        """The arguments, templated for `self.host`. A hazard is allowed only if all of `option_hosts` allow it."""
+        given = self.arguments_of(self.host)
+        if "allow" in given:
+            for host in self.option_hosts(found):
+                allowed = self.arguments_of(host)["allow"]
+                given["allow"] = tuple(hazard for hazard in given["allow"] if hazard in allowed)
+            found.allow(given["allow"])
+        return given
+
+    def option_hosts(self, found):
+        """The hosts whose variables give the options."""
+        return found.names_in_play() or [*self.sources]
+
+    def arguments_of(self, host):
+        """The arguments, templated for this host. The hazards of `shardwright_allow` are always allowed."""
         original = self._task.args
-        values = {name: self.play.template(self.host, value) for name, value in self.written.items() if name != "spec"}
+        values = {name: self.play.template(host, value) for name, value in self.written.items() if name != "spec"}
         self._task.args = {name: value for name, value in values.items() if value is not None}
         try:
             _, given = self.validate_argument_spec(argument_spec=self.OPTIONS)
         finally:
             self._task.args = original
         if "allow" in given:
-            given["allow"] = play_checks.consents(given["allow"], self.play.variable(self.host, "shardwright_allow"))
-            found.allow(given["allow"])
+            given["allow"] = play_checks.consents(given["allow"], self.play.variable(host, "shardwright_allow"))
         return given
 
     def check_play(self, reports=""):
@@ -208,6 +289,10 @@ class ActingOnHost(Acting):
             host = found.own_host(self.play.template(self.host, self.written.get("host")))
             return self.act_on(found, host, self.arguments(found)) if host else results.outside()
 
+    def option_hosts(self, _found):
+        """Each host has its own options."""
+        return [self.host]
+
     def act_on(self, found, host, given):
         """Do the work on this host of the spec."""
         raise NotImplementedError
@@ -231,17 +316,43 @@ class Running(Acting):
         """See `Acting`. A verb with a login of its own also works on localhost, unless it refuses a limit."""
         return not runs.role_of(self.VERB).own_login or runs.is_limited(self.play, self.VERB)
 
-    def work(self):
-        """The result of the task, on the hosts for which the role's `when` is true."""
-        if not runs.role_of(self.VERB).own_login:
-            self.play.hosts = members.chosen_hosts(self.play, self.including(f"{self.VERB}_result"))
-        return super().work()
+    @property
+    def may_install(self):
+        """See `Acting`. A backup and an import only log in."""
+        return self.VERB not in ("backup", "import")
 
-    def act(self, found, given):
+    @property
+    def obeys_when(self):
+        """See `Acting`."""
+        return self.VERB in conditions.OBEYING_VERBS
+
+    @property
+    def ignores_when(self):
+        """See `Acting`. A backup of the whole cluster harms no host, but a refused one may be missed."""
+        return self.VERB == "backup"
+
+    @property
+    def has_limit(self):
+        """See `Acting`."""
+        return runs.accepts_limit(self.VERB)
+
+    def act(self, found, _given):
         """Run the verb."""
         if not runs.role_of(self.VERB).any_strategy:
             self.check_play()
-        return runs.carry_out(found, self.VERB, given, self.host)
+        arguments = {host: self.arguments_of(host) for host in self.option_hosts(found)}
+        return runs.carry_out(found, self.VERB, arguments)
 
 
-__all__ = ["STAGES", "Acting", "ActingOnHost", "Action", "Running", "by_host", "cluster", "hosts", "play_checks"]
+__all__ = [
+    "STAGES",
+    "Acting",
+    "ActingOnHost",
+    "Action",
+    "Running",
+    "by_host",
+    "cluster",
+    "conditions",
+    "hosts",
+    "play_checks",
+]

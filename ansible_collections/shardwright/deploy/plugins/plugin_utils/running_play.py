@@ -15,12 +15,15 @@ import signal
 import threading
 import time
 from collections.abc import Mapping
+from contextlib import suppress
 from functools import cached_property, partial
 from pathlib import Path
 
 from ansible import constants, errors
 from ansible.errors import AnsibleActionFail, AnsibleError, AnsibleUndefinedVariable
 from ansible.executor.task_executor import TaskExecutor
+from ansible.module_utils.parsing.convert_bool import boolean
+from ansible.playbook.conditional import Conditional
 from ansible.plugins.loader import connection_loader
 from ansible.template import Templar
 from ansible.utils.display import Display
@@ -45,14 +48,20 @@ def written_arguments(task):
     return task.args | {name: value for name, value in task.untemplated_args.items() if name != "_variable_params"}
 
 
-def has_rescue(task):
-    """Whether the task is in a block with `rescue` or `always`. Copies of blocks lack their tasks, but not their source."""
+def _parents(task):
+    """The blocks and includes around a task."""
     parent = task._parent
     while parent is not None:
+        yield parent
+        parent = parent._parent
+
+
+def has_rescue(task):
+    """Whether the task is in a block with `rescue` or `always`. Copies of blocks lack their tasks, but not their source."""
+    for parent in _parents(task):
         source = getattr(parent, "_ds", None)
         if isinstance(source, Mapping) and (source.get("rescue") or source.get("always")):
             return True
-        parent = parent._parent
     return False
 
 
@@ -248,6 +257,30 @@ class RunningPlay(PlayVariables):
         named = self._manager._inventory.get_hosts(pattern, ignore_limits=True, ignore_restrictions=True)
         return [host.name for host in named if host.name not in self.hosts]
 
+    def is_inside_run_once(self):
+        """Whether a role, block or include around this task has `run_once`."""
+        return any(boolean(self.template(self.host, one.run_once), strict=False) for one in _parents(self._task))
+
+    def passing_conditions(self):
+        """The hosts of the play for which each `when` on and around this task is true.
+
+        Under `run_once`, Ansible has evaluated them only for one host.
+        """
+        conditions = []
+        for one in (self._task, *_parents(self._task)):
+            conditions += [condition for condition in one.when or () if condition not in conditions]
+        # That of an include was true for this host. If it is false now, its variables have changed since.
+        current = [condition for condition in conditions if self._is_true(self.host, condition)]
+        return [host for host in self.hosts if all(self._is_true(host, condition) for condition in current)]
+
+    def environment_of(self, host):
+        merged = {}
+        layers = self._own.get("environment") or []  # the task's own are already templated, for its host
+        for layer in layers if isinstance(layers, list) else [layers]:
+            with suppress(AnsibleUndefinedVariable):
+                merged |= self.template(host, layer) or {}
+        return {name: str(value) for name, value in merged.items()}
+
     def end_with_play(self):
         """End this task if ansible-playbook is killed. Ansible would let it go on, and it would keep the lock."""
 
@@ -297,6 +330,17 @@ class RunningPlay(PlayVariables):
         Display().verbosity = 0
         self._guard = threading.RLock()  # no thread of the parent exists here
 
+    def _is_true(self, host, condition):
+        templar = self._templar(host)
+        try:
+            if _HAS_TEMPLATE_ENGINE:
+                return templar.evaluate_conditional(condition)
+            conditional = Conditional(self._loader)
+            conditional.when = [condition]
+            return conditional.evaluate_conditional(templar, self._variables(host))
+        except AnsibleError:
+            return False  # usually, only some hosts have its variable
+
     def _environments(self):
         layers = self._task.environment or []
         return layers if isinstance(layers, list) else [layers]
@@ -339,6 +383,12 @@ class RunningPlay(PlayVariables):
         """A copy of the task, whose keywords for the login are templated again, with the variables of another host."""
         task = self._task.copy(exclude_tasks=True)
         task.delegate_to = None
+        # Newer versions write the connection of the task's own host into the keyword. If that is `local`, all others
+        # would be this machine, too.
+        if "connection" in (task._ds or ()):
+            task.connection = task._ds["connection"]
+        else:
+            task.set_to_context("connection")
         for keyword in _LOGIN_KEYWORDS:
             written = (
                 task._ds.get(keyword) if keyword in (task._ds or ()) else task._get_parent_attribute(keyword, True)

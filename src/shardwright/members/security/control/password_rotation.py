@@ -456,8 +456,9 @@ def refused(seats: Sequence[Seat], security: Security, who: str = "") -> Observa
     return ObservationError(
         "password-refused",
         f"{who}{_listed(seats)} refused {fields}",
-        hint="use the servers' current password; to change it, keep it as security.previous beside the new one. If it is "
-        "lost:  shardwright explain incidents",
+        hint="use the servers' current password. To change it, put it into a variable such as OLD_PASSWORD, and add  "
+        "previous: {env: OLD_PASSWORD}  under security, beside the new one (security.previous). If it is lost:  "
+        "shardwright explain incidents",
     )
 
 

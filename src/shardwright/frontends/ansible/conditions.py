@@ -1,0 +1,49 @@
+"""What a `when` on a role means if it is true for only some hosts of the cluster. Imports no Ansible.
+
+A condition for the first host alone may mean "run once" or "only this host". Nothing tells which, and the order of the
+inventory must not decide how many hosts are wiped. So only `run_once` means "once, for all hosts".
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Sequence
+
+from shardwright.errors import PlanError, choices
+
+OBEYING_VERBS = ("remove", "restart", "reboot")
+"""These work host by host, so a condition can choose their hosts."""
+
+
+def require_all_hosts(members: Sequence[str], chosen: Collection[str], *, runs_once: bool, has_limit: bool) -> None:
+    """Refuse a condition that leaves out hosts of the cluster.
+
+    Args:
+        members: the hosts of the cluster that are in the play.
+        chosen: the hosts of the play for which the condition is true.
+        runs_once: whether the user has also written `run_once`.
+        has_limit: whether the role accepts --limit.
+
+    Raises:
+        PlanError: ``option-refused``.
+    """
+    excluded = [host for host in members if host not in chosen]
+    if not excluded:
+        return
+    text = f"`when` is true for {', '.join(chosen)} and false for {', '.join(excluded)}"
+    if runs_once:
+        text += ", but run_once means all hosts of the cluster"
+        whole = "for the whole cluster: keep run_once, and remove the `when`"
+    else:
+        text += ", but this role works on the whole cluster"
+        whole = "for the whole cluster: remove the `when`. The role runs only once anyway, and needs no run_once"
+    if has_limit:
+        part = f"for some hosts: use neither `when` nor run_once, and run with  --limit {','.join(chosen)}"
+    else:
+        part = "to leave the cluster alone: make the `when` false for all hosts. This role refuses --limit, too"
+    raise PlanError("option-refused", text, hint=choices(whole, part))
+
+
+def run_once_refused() -> PlanError:
+    """The error for `run_once` on a role whose tasks Ansible must run for each host."""
+    text = "the roles storage and host have a task for each host, but run_once would run it only for the first"
+    return PlanError("option-refused", text, hint="remove run_once; or use the role shardwright.deploy.deploy")
