@@ -112,7 +112,8 @@ def admit_commands(security: Security) -> tuple[Command, ...]:
 
 def use_commands(security: Security, user: str) -> tuple[Command, ...]:
     """Make a server log in to its primary as `user` with the new password. The current link stays up."""
-    assert security.replication is not None
+    if security.replication is None:  # an open server refuses a password without a user, so the password goes first
+        return config_set("masterauth", ""), config_set("masteruser", "")
     return config_set("masteruser", user), config_set("masterauth", security.replication.password)
 
 

@@ -88,15 +88,19 @@ def is_limited(security: Security) -> bool:
     return bool(security.denials) or any(user.name == DEFAULT for user in security.users)
 
 
-def set_commands(security: Security, names: Collection[str]) -> tuple[Command, ...]:
-    """Give users their rules and passwords. Each command works completely or not at all, and locks nobody out."""
-    admitting = (acl_set_user(STRANGER, admitting_rule(security)),) if STRANGER in names else ()
-    return admitting + tuple(
-        acl_set_user(user.name, "on", *_ANEW, *user.rules, *(Secret(f"#{one}") for one in hashes_of(user)))
-        if user.enabled
-        else acl_set_user(user.name, "off")
-        for user in _named(security, names)
-    )
+def set_commands(security: Security, names: Collection[str], *, is_open: bool = False) -> tuple[Command, ...]:
+    """Give users their rules and passwords. Each command works completely or not at all, and locks nobody out.
+
+    If `default` `is_open`, it gets only its rules: its first password would lock out all who have none.
+    """
+    commands = [acl_set_user(STRANGER, admitting_rule(security))] if STRANGER in names else []
+    for user in _named(security, names):
+        if not user.enabled:
+            commands.append(acl_set_user(user.name, "off"))
+            continue
+        hashes = () if is_open and user.name == DEFAULT else hashes_of(user)
+        commands.append(acl_set_user(user.name, "on", *_ANEW, *user.rules, *(Secret(f"#{one}") for one in hashes)))
+    return tuple(commands)
 
 
 def limit_commands(security: Security, names: Collection[str]) -> tuple[Command, ...]:

@@ -13,7 +13,7 @@ import pytest
 import redis
 from tests.faults.engines import rebuilt_bundle
 from tests.kit.ports import block
-from tests.kit.projects.edits import DEPLOY, KEYS, Edited, reasons
+from tests.kit.projects.edits import DEPLOY, KEYS, Edited, deploy_until, reasons
 from tests.kit.projects.environments import SHARDWRIGHT
 from tests.kit.projects.ways_back import HERE, PASSWORDS, WITH_SENTINELS, document, env
 from tests.kit.waiting import wait_for
@@ -90,23 +90,6 @@ def all_connections(port):
         server.config_set("maxclients", 1)
         yield
         server.config_set("maxclients", CACHE["settings.maxclients"])
-
-
-def deploy_until(edited, fields, owner, method, *, after=False, line=DEPLOY, when=lambda *_: True):
-    """A deploy that ends at the first call of this method whose arguments fit `when`."""
-    original = getattr(owner, method)
-
-    def end(*arguments, **options):
-        if not when(*arguments):
-            return original(*arguments, **options)
-        if after:
-            original(*arguments, **options)
-        raise ApplyError("step-refused", "the test ends the run here")
-
-    edited.write(fields)
-    with pytest.MonkeyPatch.context() as patch:
-        patch.setattr(owner, method, end)
-        assert "the test ends the run here" in edited.types(line)[1]
 
 
 @pytest.mark.parametrize("base", [ALONE, pytest.param(THREE_SHARDS, marks=pytest.mark.long)], ids=["alone", "cluster"])

@@ -17,6 +17,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
+import pytest
 import redis
 from click.testing import CliRunner, Result
 from redis.backoff import NoBackoff
@@ -29,6 +30,7 @@ from tests.kit.projects.certificates import Authority
 from tests.kit.projects.ways_back import PASSWORDS, Fields, document
 from tests.kit.waiting import wait_for
 
+from shardwright.errors import ApplyError
 from shardwright.frontends.cli import main
 from shardwright.platforms.hosts.bundle.lookup import default_bundle
 from shardwright.spec.model.sidecars import EXPORTER, HAPROXY
@@ -193,6 +195,23 @@ class Edited:
     def end(self) -> None:
         kill_working_in(self.directory)
         wait_for(lambda: not working_in(self.directory))
+
+
+def deploy_until(edited, fields, owner, method, *, after=False, line=DEPLOY, when=lambda *_: True):
+    """A deploy that ends at the first call of this method whose arguments fit `when`."""
+    original = getattr(owner, method)
+
+    def end(*arguments, **options):
+        if not when(*arguments):
+            return original(*arguments, **options)
+        if after:
+            original(*arguments, **options)
+        raise ApplyError("step-refused", "the test ends the run here")
+
+    edited.write(fields)
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr(owner, method, end)
+        assert "the test ends the run here" in edited.types(line)[1]
 
 
 @dataclass

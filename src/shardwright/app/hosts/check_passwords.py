@@ -10,9 +10,12 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Sequence
 from contextlib import closing
 
+from shardwright.app.session import Session
 from shardwright.errors import ServersSilent, ShardwrightError
 from shardwright.members.replication.silence_remedies import CUT_OFF, refusal_hint
 from shardwright.members.security.control.password_rotation import OpenTransport, Rotation, refused
+from shardwright.model.consent import asks_for
+from shardwright.model.hazard_kind import HazardKind
 from shardwright.model.seat import Seat
 from shardwright.model.servers import Servers
 from shardwright.model.wire import Silence
@@ -93,8 +96,31 @@ def require_contact(running: Sequence[Seat], open_transport: Callable[[], Transp
 
 
 def config_changes(visits: Iterable[HostInspection]) -> bool:
-    """Return whether any running server would get a new configuration file."""
-    return any(servers_with_new_config(*inspection.seen) for inspection in visits if inspection.seen is not None)
+    """Return whether any running server or Sentinel would get a new configuration file."""
+    seen = (inspection.seen for inspection in visits if inspection.seen is not None)
+    return any(servers_with_new_config(*one) or _rewrites_sentinel(*one) for one in seen)
+
+
+def _rewrites_sentinel(blueprint: Blueprint, state: HostState) -> bool:
+    sentinels = (one for one in blueprint.instances if one not in blueprint.servers)
+    running = {one.config for one in sentinels if is_running(one, state, blueprint.manager)}
+    if not running:
+        return False
+    files = changes(blueprint, state).of(Stage.FILES)
+    return any(isinstance(change.action, File) and change.action.path in running for change in files)
+
+
+def consents_of_sentinels(session: Session, visits: Sequence[HostInspection]) -> list[ShardwrightError]:
+    """If only Sentinels run, return the missing consent for their new files. Beside servers, a later stage asks."""
+    if running_seats(visits, session.environment.servers) or not config_changes(visits):
+        return []
+    try:
+        with session.context() as context:
+            session.mode.refuse_harmful_settings(context, ())
+    except ShardwrightError as error:
+        # Nothing else keeps the servers down: it is judged again once they run.
+        return [error] if asks_for(error, HazardKind.DISCONNECTS_CLIENTS) else []
+    return []
 
 
 def running_seats(visits: Iterable[HostInspection], servers: Servers) -> tuple[Seat, ...]:

@@ -342,6 +342,7 @@ class HostSite(RunHosts, KeepsLook, StartsServers, SwitchesBus):
             refusals.append(error)
         if not refusals:
             refuse_missing_sentinels(self.session, self.included, self._left_out)
+            refusals += check_passwords.consents_of_sentinels(self.session, self.inspections)
         return refusals
 
     @contextmanager

@@ -31,7 +31,7 @@ from shardwright.members.security.password_phases import (
     set_phases,
     use_phase,
 )
-from shardwright.model.auth_state import REPLICA, STAND_IN, AuthState, identity_in
+from shardwright.model.auth_state import DEFAULT, REPLICA, STAND_IN, AuthState, identity_in
 from shardwright.model.consent import missing_consent
 from shardwright.model.endpoint import Endpoint
 from shardwright.model.hazard_kind import HazardKind
@@ -168,10 +168,19 @@ class Rotation:
                     unread = Silence(seat, reason, error.message)
                     silences[seat] = answer if isinstance(answer, Silence) else unread
                     continue
+                if self._keeps_clients_out(standings[seat]):
+                    del standings[seat]
+                    silences[seat] = Silence(seat, "unauthorised", "the user default has a password")
+                    continue
                 entered[seat], replies[seat] = login, said
                 silences.pop(seat, None)
             left = dict.fromkeys(e for e in left if e in silences and silences[e].reason == "unauthorised")
         return Survey(standings, entered, silences, replies)
+
+    def _keeps_clients_out(self, server: AuthState) -> bool:
+        """Whether `default` has a password that `cluster.yml` lacks. The public login of its stand-in would hide that."""
+        security = self.security
+        return security.needs_stand_in and security.password is None and security.default.enabled and server.unnamed > 0
 
     def survey_users(self, seats: Iterable[Seat]) -> Survey:
         """Like `survey`, but asks only for the users. So it works for servers and Sentinels alike."""
@@ -199,7 +208,10 @@ class Rotation:
     def _use(self, standings: Mapping[Seat, AuthState]) -> Phase | None:
         login = self.security.replication
         changing = {seat: one for seat, one in standings.items() if not self._keeps_login(one)}
-        return use_phase(changing, login.user) if login is not None else None
+        if login is not None:
+            return use_phase(changing, login.user)
+        # After the revert of an unfinished deploy, replicas still send the first password that it was to set.
+        return use_phase({seat: one for seat, one in changing.items() if one.user in (DEFAULT, STAND_IN)}, "")
 
     def _keeps_login(self, server: AuthState) -> bool:
         """A peer that restarts before its takeover lacks the user that `adopt` has added. So only a deploy uses that."""
@@ -410,7 +422,7 @@ class Rotation:
             case RetirePassword():
                 return retire_commands(self.security, now)
             case SetUsers(users=names):
-                return set_commands(self.security, names)
+                return set_commands(self.security, names, is_open=now.open)
             case LimitUsers():
                 return limit_commands(self.security, now)
             case _:
