@@ -11,10 +11,12 @@ modified() { # FILE: seconds since 1970, with a fraction if stat knows one
 # Prints what the data files say about the age of their data. `server/disk_facts.py` reads these lines, also from stored copies.
 #   aof TIME BYTES SHA256 NEXT PART  the part of the append-only file with the last write, and its last 4 KiB; the first opcode
 #                                    of its base. Only if the server would load that file.
+#   base BYTES BEGUN FINISHED        its base, if that is a snapshot: the size without the header, and when it was written
 #   stale                            that file is older than the last full copy
 #   rdb TIME NEXT BEGUN OFFSET ID    the snapshot: when it was finished, its first opcode, when it was begun, and its position
 #   crashed, unsynced, replica       it has not ended in order; it was held; it starts as a replica
 #   follows HOST PORT                its primary, with Sentinels
+#   slots RANGE...                   those of its shard, in a cluster
 data_facts() ( # DATA APPENDONLY
     cd "$1" || exit 1
     echo 'format 1'
@@ -26,6 +28,10 @@ data_facts() ( # DATA APPENDONLY
     [ ! -e .shardwright-unsynced ] || echo unsynced
     ! grep -qsiE 'myself,slave|^(replicaof|slaveof) ' nodes.conf started.conf || echo replica
     [ ! -f started.conf ] || awk 'tolower($1) ~ /^(replicaof|slaveof)$/ { last = "follows " $2 " " $3 } END { if (last) print last }' started.conf
+    [ ! -s nodes.conf ] || awk '
+        $3 ~ /myself/ { primary = $4 == "-" ? $1 : $4 }
+        { for (n = 9; n <= NF; n++) if ($n !~ /^\[/) slots[$1] = slots[$1] " " $n }
+        END { if (primary in slots) print "slots" slots[primary] }' nodes.conf 2>/dev/null || :
 )
 
 aof_facts() { # in the data directory. Zeros at the end of a file are no writes.
@@ -43,6 +49,8 @@ aof_facts() { # in the data directory. Zeros at the end of a file are no writes.
     sum=$(tail -c "+$((bytes - length + 1))" "$last" 2>/dev/null | head -c "$length" | sha256sum)
     [ ! -s "$base" ] || next=$(snapshot_start "$base" | sed -n 4p)
     echo "aof $(modified "$last") $bytes ${sum%% *} $next ${last##*/}"
+    [ ! -s "$base" ] || snapshot_start "$base" | awk -v size="$(stat -c %s "$base")" -v finished="$(modified "$base")" '
+        NR == 1 { begun = $1 } NR == 5 && begun { printf "base %.0f %s %s\n", size - $1, begun, finished }'
     ! aof_is_stale . || echo stale
 }
 

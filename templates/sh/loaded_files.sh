@@ -74,7 +74,8 @@ signature_of() { # FILE
 }
 
 # The fields at the beginning of a snapshot: opcode 250, name, value. Each is a length and bytes, or a number.
-# Prints time and replication offset; the replication ID; the stream's database, and where its bytes begin and end; the next opcode.
+# Prints time and replication offset; the replication ID; the stream's database, and where its bytes begin and end; the next opcode;
+# and the size of all that precedes it.
 # Of a file with another signature, nothing is known: all numbers are 0.
 snapshot_start() { # FILE
     head -c 1024 "$1" | od -An -v -tu1 | awk '
@@ -100,6 +101,7 @@ snapshot_start() { # FILE
             printf "%.0f %.0f\n%s\n", field["ctime"], field["repl-offset"], field["repl-id"]
             printf "%d %d %d\n", field["repl-stream-db"], begin["repl-stream-db"], end["repl-stream-db"]
             print byte[at] + 0
+            print (at > count ? 0 : at - 1)
         }'
 }
 

@@ -77,6 +77,18 @@ def test_the_rule_lets_the_newest_copy_lead_and_asks_only_if_writes_may_be_lost(
     assert (len(faults), dict([*faults.items()][:5])) == (0, {})
 
 
+@pytest.mark.parametrize("replicas", [1, pytest.param(2, marks=pytest.mark.long)])
+@pytest.mark.parametrize("sharded", [True, False], ids=["cluster", "sentinel"])
+def test_a_rewrite_of_an_older_replica_neither_lets_it_lead_nor_keeps_the_shard_down(sharded, replicas):
+    faults = {}
+    for fates in days(replicas):
+        has_older_replica = any(disk == "older" for _, disk in fates[1:])
+        day = BadDay(fates, sharded=sharded, majority=False, aof=True, rewritten=True)
+        if has_older_replica and (found := [*faults_of_rule(day)]):
+            faults[fates] = found
+    assert (len(faults), dict([*faults.items()][:5])) == (0, {})
+
+
 # --- the verbs ---
 
 

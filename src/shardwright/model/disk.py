@@ -8,13 +8,15 @@ from __future__ import annotations
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 
+from shardwright.model.slots import SlotSet
+
 
 @dataclass(frozen=True, slots=True)
 class Position:
     """How far one copy of a shard has come. An append-only file has no replication history, so times stand in for it.
 
     Attributes:
-        written: when it got its last write, or a full copy; 0 if that is not known.
+        written: when it got its last write, or its files were made; 0 if that is not known.
         complete: it has all writes until this time. Later than `written` only for a primary that was idle.
         error: seconds by which these times may be wrong.
         by_write: whether `written` is the time of a write.
@@ -24,7 +26,12 @@ class Position:
         offset: its replication offset in bytes.
         former_history: the replication ID before its last promotion or restart.
         forked: the offset at which it left that history.
-        blank: whether it is known to have no keys.
+        blank: whether it is known to have neither keys nor functions.
+        at_least: if the two times are only upper bounds, the time until which it surely has all writes, or 0.
+            A rewrite gives a replica's files a new time, however long its link has been down. So does `cp`.
+        incomplete: whether its server may have had much more than these files.
+        base_size: the bytes of data in its base file, if no write follows that; else 0.
+        slots: those of its shard when the files were noted; empty if unknown, and without a cluster.
     """
 
     written: float = 0.0
@@ -38,6 +45,15 @@ class Position:
     former_history: str = ""
     forked: int = 0
     blank: bool = False
+    at_least: float | None = None
+    incomplete: bool = False
+    base_size: int = 0
+    slots: SlotSet = SlotSet()
+
+    @property
+    def is_upper_bound(self) -> bool:
+        """Whether its data may be much older than its times."""
+        return self.at_least is not None
 
 
 @dataclass(frozen=True, slots=True)

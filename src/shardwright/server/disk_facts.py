@@ -11,10 +11,14 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 
 from shardwright.model.disk import Disk, FailedReplica, Position, Start
+from shardwright.model.slots import SlotSet
 from shardwright.server.replies import printable
 
 _END_OF_SNAPSHOT = "255"
 """The opcode that follows the header of a snapshot without keys."""
+
+_AT_ONCE = 3.0
+"""Seconds after the time in the header of a base, which is rounded down, in which a rewrite creates its files."""
 
 _Facts = Mapping[str, Sequence[str]]
 """The words of each line of `data_facts`, by its first word."""
@@ -109,15 +113,31 @@ def _position(facts: _Facts, clock: _HostClock) -> Position | None:
         position = _log_with_snapshot(log, snapshot, facts)
     if position is None or (position.blank and "unsynced" in facts):
         return None
-    return position
+    return replace(position, slots=_slots(facts.get("slots", ())))
+
+
+def _slots(words: Sequence[str]) -> SlotSet:
+    try:
+        return SlotSet.parse(",".join(words))
+    except ValueError:
+        return SlotSet()
 
 
 def _log(facts: _Facts, clock: _HostClock) -> Position | None:
     words = facts.get("aof", ())
     if len(words) != 5:
         return None
-    time, size, tail, first_opcode, _ = words
-    written, by_write = clock.ours(_number(time)), _number(size) > 0
+    time, size, tail, first_opcode, part = words
+    base_size, begun, finished = map(_number, [*facts.get("base", ()), "", "", ""][:3])
+    written = clock.ours(_number(time))
+    by_write = _number(size) > 0 and ".base." not in part
+    # A copy that was made without the times of the files gives them all the same late time.
+    may_be_copy = begun > 0 and begun + _AT_ONCE < _number(time) <= finished + 1
+    at_least = None
+    if "replica" in facts and (may_be_copy or not by_write):
+        at_least = 0.0
+    elif may_be_copy:
+        at_least = clock.ours(begun)  # a primary has all writes when it rewrites its file
     return Position(
         written=written,
         complete=written,
@@ -125,6 +145,9 @@ def _log(facts: _Facts, clock: _HostClock) -> Position | None:
         by_write=by_write,
         tail=printable(tail, 64) if by_write else "",
         blank=not by_write and first_opcode == _END_OF_SNAPSHOT,
+        at_least=at_least,
+        incomplete="stale" in facts,
+        base_size=0 if by_write else int(base_size),
     )
 
 
@@ -144,6 +167,7 @@ def _snapshot(facts: _Facts, clock: _HostClock) -> Position | None:
         history=printable("".join(history), 40),
         offset=int(_number(offset)),
         blank=first_opcode == _END_OF_SNAPSHOT,
+        incomplete="crashed" in facts,
     )
 
 

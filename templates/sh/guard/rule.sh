@@ -117,9 +117,12 @@ is_ahead() (
 
 # Prints a number that is higher for newer data. Replicas that this primary had marked as failed come last.
 rank_of() (
-    failed_at=$1 heard_at=$2 saved_at=$3
-    case $failed_at,$heard_at,$saved_at in
-    -,-,-) echo 0 ;;
+    failed_at=$1 heard_at=$2 saved_at=$3 logged=$4 has_keys=$5
+    case $failed_at,$heard_at,$saved_at,$logged,$has_keys in
+    -,-,*,no) echo 0 ;; # it was emptied, but perhaps long ago
+    -,-,-,no,*) echo 1 ;;
+    -,-,-,*) echo 2 ;;
+    -,-,*,no,*) echo $((saved_at - 1000000000)) ;; # the time of a base file, which a rewrite makes without any link
     -,-,*) echo "$saved_at" ;;
     -,*) echo "$heard_at" ;;
     *) echo $((failed_at - 9000000000)) ;;

@@ -128,10 +128,11 @@ judge_answer() { # ADDRESS:PORT, after `ask_server`
 }
 
 judge_replica() { # ADDRESS:PORT, after `ask_server`. Offset 1 is no place in a history; a full copy may end at 0.
-    heard_at=- saved_at=- offset_lead=- contact_lead=- last_sign=$failed_at
+    heard_at=- saved_at=- offset_lead=- contact_lead=- last_sign=$failed_at has_copy=$filled
+    [ "$own_copy $logged" != 'none yes' ] || has_copy=yes # clients have emptied it
     if [ "$age" -ge 0 ] && [ "$offset" != 1 ] && [ "$offset $filled" != '0 no' ]; then
         heard_at=$(($(date +%s) - age)) contact_lead=$(($(date +%s) - age - written))
-    elif [ "$mode $filled" = 'sentinel yes' ]; then
+    elif [ "$mode $has_copy" = 'sentinel yes' ]; then
         saved_at=$(ask_saved_at "$1")
         last_sign=$saved_at
     fi
@@ -142,12 +143,12 @@ judge_replica() { # ADDRESS:PORT, after `ask_server`. Offset 1 is no place in a 
         return 0
         ;;
     esac
-    if ! is_newer "$own_copy" "$filled" "$offset_lead" "$contact_lead" "$(fact was_left_behind "$own_copy" "$written" "$last_sign")"; then
+    if ! is_newer "$own_copy" "$has_copy" "$offset_lead" "$contact_lead" "$(fact was_left_behind "$own_copy" "$written" "$last_sign")"; then
         if [ "$heard_at" = - ]; then add_standing older "$1" ''; else add_standing electable "$1" ''; fi
         return 0
     fi
     add_standing newer "$1" ''
-    rank=$(rank_of "$failed_at" "$heard_at" "$saved_at")
+    rank=$(rank_of "$failed_at" "$heard_at" "$saved_at" "$logged" "$filled")
     [ -z "$best" ] || is_ahead "$replid" "$offset" "$rank" "$best_id" "$best_offset" "$best_rank" || return 0
     best=$1 best_id=$replid best_offset=$offset best_rank=$rank best_heard_at=$heard_at
     best_size=$size best_alive=$alive best_gone=$gone doubt=yes

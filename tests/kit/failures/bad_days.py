@@ -26,7 +26,7 @@ DISKS = ("whole", "older", "files gone", "damaged", "reinstalled")
 FATES = tuple(product(STATES, DISKS))
 NEWEST, OLDER = 2, 1
 """Versions of the data; 0 is none. The last write of each was at a thousand times that."""
-BOOT, NOW = 2500.0, 3000.0
+REWRITE, BOOT, NOW = 2400.0, 2500.0, 3000.0
 PORT = 6379
 
 
@@ -78,9 +78,10 @@ class Server:
 
 
 class BadDay:
-    """`primary` is the member that the others follow."""
+    """`primary` is the member that the others follow. With `rewritten`, older replicas have the latest base files."""
 
-    def __init__(self, fates, *, sharded: bool, majority: bool, aof: bool) -> None:
+    def __init__(self, fates, *, sharded: bool, majority: bool, aof: bool, rewritten: bool = False) -> None:
+        self.rewritten = rewritten
         self.members = [Server(number, *fate) for number, fate in enumerate(fates)]
         self.primary, self.sharded, self.majority, self.aof = self.members[0], sharded, majority, aof
         self.epoch, self.effects_left, self.effects = 1, -1, 0
@@ -176,6 +177,8 @@ class BadDay:
         history = {"history": "common", "offset": 1000 * member.version}
         if not self.aof:
             return Position(time, time, 1.0, from_snapshot=True, **history)
+        if self.rewritten and member.disk == "older" and member.number != self.primary.number:
+            return Position(REWRITE, REWRITE, at_least=0.0, base_size=1000 * member.version)
         return Position(time, time, by_write=True, tail=str(time), **(history if member.state == "stopped" else {}))
 
     def _nodes(self, viewer: Server) -> str:

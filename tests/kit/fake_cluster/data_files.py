@@ -17,6 +17,8 @@ class DataFiles:
     snapshot: DataFile | None = None
     aof: DataFile | None = None
     rewrites, last_write = 0, 0.0
+    is_base_only = True
+    """Whether no write follows the base of the append-only file. Then `last_write` is only the time of that base."""
 
     @property
     def has_aof(self) -> bool:
@@ -26,6 +28,13 @@ class DataFiles:
         """What a start with these settings loads. It never looks at the other file."""
         file = self.aof if settings["appendonly"] == "yes" else self.snapshot
         return dict(file.keys) if file else {}
+
+    def note_write(self) -> None:
+        self.last_write, self.is_base_only = self.clock.now(), False
+
+    def note_base(self) -> None:
+        """After a rewrite or a full sync."""
+        self.last_write, self.is_base_only = self.clock.now(), True
 
     def append(self) -> None:
         if self.has_aof:
@@ -41,6 +50,7 @@ class DataFiles:
 
     def rewrite(self) -> str:
         self.aof, self.rewrites = DataFile(self.clock.now(), dict(self.keys)), self.rewrites + 1
+        self.note_base()
         return "Background append only file rewriting started"
 
     def info_persistence(self) -> Mapping[str, object]:

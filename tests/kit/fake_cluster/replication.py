@@ -105,7 +105,7 @@ def apply(s: FakeServer, change: Change) -> None:
     key, value, ends = change
     if change == NO_KEY:
         return
-    s.last_write = s.clock.now()
+    s.note_write()
     if change is FLUSH or (not key and value is None):
         s.store.clear()
     elif value is None:
@@ -253,7 +253,7 @@ def _transfer(feed: Feed) -> None:
         if not feed.alive:
             return
         s.store.load(values, ends)
-        s.last_write = s.clock.now()
+        s.note_base()
         if not s.has_aof:
             s.save()
         c.received += 200 + sum(map(len, values.values()))

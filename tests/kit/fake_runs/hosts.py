@@ -78,7 +78,11 @@ class Hosts(ABC):
             return disk
         ended = self.clock.now() if server.running else server.aof.written
         complete = server.last_write if disk.replica else ended
-        return replace(disk, position=Position(server.last_write, complete, by_write=True))
+        position = Position(server.last_write, complete, by_write=not server.is_base_only)
+        if server.is_base_only:
+            keys = len(server.aof.keys)
+            position = replace(position, at_least=0.0 if disk.replica else None, base_size=9 + keys, blank=not keys)
+        return replace(disk, position=position)
 
     def processes_on(self, host: str) -> list:
         return [process for seat, process in self.processes.items() if seat.host == host]

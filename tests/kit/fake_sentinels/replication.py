@@ -40,7 +40,7 @@ class Replication:
 
     def receive(self) -> None:
         if self.server.keys != self.source.server.keys:
-            self.server.last_write = self.clock.now()
+            self.server.note_write()
         self.offset, self.server.keys = self.source.offset, self.source.server.keys
         self.server.append()
 
@@ -87,6 +87,7 @@ class Replication:
             if not has_all and self.clock.now() < self.since + int(settings["repl-diskless-sync-delay"]):
                 return
             self.receive()
+            self.server.note_base()
             if not self.server.has_aof:
                 self.server.save()
         self.history, self.former_history, self.forked = source.history, source.former_history, source.forked

@@ -69,7 +69,8 @@ class Server(Process, DataFiles):
             return NO_REPLICAS
         if self.is_paused:
             return PENDING
-        self.keys, self.last_write = keys, self.clock.now()
+        self.keys = keys
+        self.note_write()
         self.append()
         self.replication.advance()
         return None

@@ -13,6 +13,7 @@ from shardwright.app.data_safety.files_aside import newer_files, report_files_as
 from shardwright.members.replication.survey import Member, ShardSurvey
 from shardwright.model.disk import Position, Start
 from shardwright.model.seat import Seat
+from shardwright.model.slots import SlotSet
 from shardwright.platforms.survey_script import DiskVerb, disk_command
 from shardwright.server.disk_facts import parse_disk
 from shardwright.spec.model import Mode
@@ -75,6 +76,34 @@ def shard(tmp_path):
 def test_only_the_set_without_newer_writes_expires(shard):
     assert shard.report() == [WARNING, ("shard-data", "old")]
     assert shard.expiring() == {"old"}
+
+
+def replace_facts(shard, *lines):
+    (shard.data / "aside/new/facts").write_text("\n".join(["format 1", "replica", *lines]))
+
+
+@pytest.mark.parametrize(("seconds_later", "expiring"), [(20, {"old", "new"}), (50, {"old"})])
+def test_a_base_stays_if_the_log_of_the_primary_ends_long_before(shard, seconds_later, expiring):
+    (shard.data / "aside/old/facts").write_text(f"format 1\nreplica\naof {WRITTEN - 900}.5 0 sum 254 1.incr.aof\n")
+    replace_facts(shard, f"aof {WRITTEN}.5 0 sum 254 2.incr.aof")
+    log_end = WRITTEN - seconds_later
+    shard.start = Start(WRITTEN + 60, Position(log_end, log_end, by_write=True))
+    assert (WARNING in shard.report()) == ("new" not in expiring)
+    assert shard.expiring() == expiring
+
+
+def test_a_later_snapshot_stays_if_the_primary_has_started_without_an_offset(shard):
+    shard.start = Start(WRITTEN + 60, Position(WRITTEN - 60, WRITTEN - 60))
+    assert WARNING in shard.report()
+    assert shard.expiring() == {"old"}
+
+
+@pytest.mark.parametrize(("slots", "is_newer"), [("0-99 4000", True), ("100-3999", False)])
+def test_files_are_compared_only_within_their_shard(shard, slots, is_newer):
+    replace_facts(shard, f"aof {WRITTEN}.5 90 sum 254 2.incr.aof", f"slots {slots}")
+    log_end = WRITTEN - 60
+    shard.start = Start(WRITTEN + 60, Position(log_end, log_end, by_write=True, slots=SlotSet.parse("0-99")))
+    assert (WARNING in shard.report()) == is_newer
 
 
 def test_verify_changes_no_file(shard):

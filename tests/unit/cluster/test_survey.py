@@ -138,6 +138,9 @@ def noting(seen: float) -> Disk:
         ({"b": stopped("b"), "c": stopped("c", **B_FAILED, **A_FAILED)}, 0),
         ({"b": stopped("b"), "c": noting(NOW)}, 400),
         ({"b": stopped("b"), "c": noting(NOW - 600)}, 0),
+        ({"b": stopped("b"), "c": noting(NOW - 300)}, 0),
+        ({"b": replace(stopped("b"), position=Position(NOW, NOW, at_least=0.0)), "c": noting(NOW - 300)}, 400),
+        ({"b": replace(stopped("b"), position=Position(NOW, NOW, from_snapshot=True)), "c": noting(NOW - 300)}, 400),
         ({"b": replace(runs("b"), link_age=0), "c": noting(NOW)}, 0),
     ],
 )

@@ -9,7 +9,7 @@ import re
 import shutil
 import subprocess
 from collections.abc import Iterable, Iterator
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from pathlib import Path
 
 import pytest
@@ -23,6 +23,7 @@ PARTS = ROOT / "templates/sh/guard"
 RULE = (PARTS / "rule.sh").read_text() + (PARTS / "sentinel_rule.sh").read_text()
 WRITTEN, NOW, OFFSET = 1_800_000_000, 1_800_000_100, 5000
 """The last write on the primary's disk, the time of its start, and its offset. Clients write a byte a second."""
+FILLED_BY_A_LIBRARY = "$(printf 'role:slave\\nnumber_of_libraries:1\\n' | read_answer | awk 'NR == 1 { print $10 }')"
 
 WORLD = f"""
 date() {{ echo {NOW}; }}
@@ -105,14 +106,19 @@ def answer_of(peer: Peer, state: State) -> str:
     """What `ask_server` sets."""
     values = {"heard": "said", "role": "slave", "follows": "yes", "holder": "p", "loading": 0, "filled": "yes"}
     values |= {"replid": peer.history, "offset": OFFSET + peer.lead, "age": -1, "saved": "-"}
+    values["logged"] = "-" if state.has_offsets else "yes"
     no_history = {"replid": f"new-{peer.name}", "offset": 1}
     values |= {
         "running": {"age": NOW - WRITTEN - peer.lead},
         "thawed": {"age": 0},  # it was frozen, and has only just noticed that its link is down
         "restarted": {"saved": WRITTEN + peer.lead, **({} if state.has_offsets else no_history)},
+        "rewritten": {"saved": WRITTEN + peer.lead, "logged": "no", **no_history},
+        "functions": {"saved": WRITTEN + peer.lead, "filled": FILLED_BY_A_LIBRARY, **no_history},
+        "emptied": {"saved": WRITTEN + peer.lead, "filled": "no", **no_history},
+        "unused": {"saved": WRITTEN + peer.lead, "filled": "no", "logged": "no", **no_history},
         "synced": {"age": NOW - WRITTEN - peer.lead, "offset": 0},
         "keyless": {"age": NOW - WRITTEN - peer.lead, "offset": 0, "filled": "no"},
-        "empty": {"filled": "no", **no_history},
+        "empty": {"filled": "no", "logged": "no", **no_history},
         "loading": {"loading": 1},
         "stopped": {"heard": "refused", "role": "", "follows": ""},
         "silent": {"heard": "silent", "role": "", "follows": ""},
@@ -152,6 +158,7 @@ def first_mistake(rule: str, shell: str = "sh", functions: Iterable[str] = JUDGE
         return f'found=$(exec 2>&1; {call})\n[ "$found" = "{wanted}" ] || {{ echo "{text}: $found"; exit; }}'
 
     script = ["set -u", f". '{PARTS}/basics.sh'", rule, f". '{PARTS}/consent.sh'", f". '{PARTS}/shard.sh'"]
+    script.append(f". '{PARTS}/ask_server.sh'")
     for function in functions:
         for facts, answer in JUDGEMENTS.get(function, {}).items():
             call = f"{function} {facts}"
@@ -176,12 +183,16 @@ def position_of(lead: int, history: str, *, snapshot: bool) -> Position:
 
 def survey_of(state: State) -> ShardSurvey:
     disk = position_of(0, "usual" * state.has_offsets, snapshot=state.has_offsets)
+    disk = replace(disk, incomplete="stale" in state.facts)
     primary = Member("p", position=None if "lost" in state.facts else disk, crashed="crashed" in state.facts)
+    restarted = ("restarted", "empty", "rewritten", "functions", "emptied", "unused")
     replicas = []
     for peer in state.peers:
-        heard, answers = peer.kind == "running", peer.kind in ("running", "restarted", "empty")
+        heard, answers = peer.kind == "running", peer.kind in ("running", *restarted)
         history = peer.history if heard or state.has_offsets else ""
         position = position_of(peer.lead, history, snapshot=state.has_offsets and not heard)
+        if peer.kind in ("rewritten", "unused"):
+            position = replace(position, by_write=False, at_least=0.0, base_size=9, blank=peer.kind == "unused")
         replica = Member(
             peer.name,
             position=None if peer.kind in ("empty", "silent") else position,

@@ -55,6 +55,14 @@ def test_the_primary(members, watches, primary):
     assert [member.seat for member in shard.replicas if member.follows] == ([C] if primary == A else [])
 
 
+def test_a_rewrite_does_not_let_a_replica_that_has_missed_a_failover_name_the_primary():
+    former_primary = replace(REPLICA_DISK, follows=AT[B])
+    stale = replace(REPLICA_DISK, position=replace(NEW, at_least=0.0))
+    (shard,) = surveyed((former_primary, PRIMARY_DISK, stale))
+    assert shard.primary.seat == B
+    assert not shard.primary.damage
+
+
 def test_servers_without_data_are_no_shard():
     assert surveyed((Disk(), Disk(), Disk())) == ()
 

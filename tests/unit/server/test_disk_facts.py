@@ -44,6 +44,44 @@ def test_a_primary_that_was_idle_until_its_stop_has_all_of_a_replica_that_copied
     assert compare(replica.position, primary.position) is Order.SAME
 
 
+def base(seconds_ago: float):
+    """A replica whose append-only file has no write after its base."""
+    return disk(log(seconds_ago, size=0), "now replica", "now crashed")
+
+
+@pytest.mark.parametrize(("seconds_ago", "order"), [(10, Order.UNKNOWN), (60, Order.UNKNOWN), (90, Order.OLDER)])
+def test_a_later_write_beats_the_base_of_a_replica_but_a_later_base_proves_nothing(seconds_ago, order):
+    assert compare(base(seconds_ago).position, disk(log(60)).position) is order
+
+
+def test_two_bases_of_the_same_moment_may_differ():
+    assert compare(base(60).position, base(60).position) is Order.UNKNOWN
+
+
+def test_a_primary_has_all_writes_until_its_own_base():
+    assert compare(disk(log(10, size=0)).position, disk(log(60), "now replica").position) is Order.NEWER
+
+
+def test_a_base_without_a_further_part_is_no_write():
+    replica = disk(f"now aof {NOW - 10}.1 900 sum 254 appendonly.aof.2.base.rdb", "now replica")
+    assert compare(replica.position, disk(log(60)).position) is Order.UNKNOWN
+
+
+@pytest.mark.parametrize(
+    "files",
+    [[log(60), "now stale"], [f"now rdb {NOW - 60}.1 254 {NOW - 60} 7000 {'a' * 40}"]],
+    ids=["sync", "snapshot"],
+)
+def test_a_later_base_beats_files_that_are_known_to_lack_writes(files):
+    assert compare(base(10).position, disk(*files, "now crashed").position) is Order.NEWER
+
+
+@pytest.mark.parametrize(("base_changed", "order"), [(899, Order.NEWER), (10, Order.UNKNOWN)], ids=["own", "copied"])
+def test_the_time_of_files_that_were_copied_without_their_times_proves_nothing(base_changed, order):
+    replica = disk(log(10), f"now base 70 {NOW - 900} {NOW - base_changed}.1", "now replica")
+    assert compare(replica.position, disk(log(60)).position) is order
+
+
 def test_dropping_an_incomplete_last_command_is_no_write():
     restarted = disk(log(1, size=480), log(900, size=500, when="start"), f"started {NOW - 2}")
     assert compare(restarted.position, disk(log(60)).position) is Order.OLDER
@@ -71,7 +109,9 @@ def test_output_that_was_cut_off_is_no_disk():
 WORDS = st.lists(st.sampled_from(["nan", "inf", "-1", "1e400", "7", "\x1b[2J", "x", str(NOW)]), max_size=6).map(
     " ".join
 )
-STARTS = st.sampled_from(["now aof", "now rdb", "now follows", "start aof", "started", "aside a aof", "damage"])
+STARTS = st.sampled_from(
+    ["now aof", "now base", "now slots", "now rdb", "now follows", "start aof", "started", "aside a aof", "damage"]
+)
 
 
 @given(st.lists(st.tuples(STARTS, WORDS).map(" ".join), max_size=6))

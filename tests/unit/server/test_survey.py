@@ -72,3 +72,11 @@ def test_a_server_that_answers(answer, disk, member):
     found = member_at(SEAT, replace(ServerAnswer(IN_MEMORY, uptime=9), **answer), replace(DISK, **disk))
     running = replace(MEMBER, running=True, answers=True, uptime=9, loaded=START)
     assert found == replace(running, **member)
+
+
+@pytest.mark.parametrize(("last_contact", "written"), [(40, 40), (200, 100)])
+def test_the_link_of_a_running_replica_dates_its_base(last_contact, written):
+    answer = ServerAnswer(Position(last_contact, last_contact), PRIMARY, link_age=9.0, aof_enabled=True)
+    position = member_at(SEAT, answer, Disk(position=replace(ON_DISK, at_least=0.0))).position
+    assert position.written == written
+    assert not position.is_upper_bound

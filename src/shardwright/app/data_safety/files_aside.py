@@ -16,7 +16,7 @@ from contextlib import suppress
 from shardwright.app.session import Session
 from shardwright.errors import ShardwrightError
 from shardwright.members.replication.positions import SAME_WRITES
-from shardwright.members.replication.recovery import was_missed
+from shardwright.members.replication.recovery import may_have_been_missed, was_missed
 from shardwright.members.replication.survey import Member, ShardSurvey
 from shardwright.model.disk import Disk, Position
 from shardwright.model.kept_set import KeptSet
@@ -48,18 +48,38 @@ def _newer_sets(shard: ShardSurvey, member: Member, known: Collection[KeptSet]) 
     """The words for each set of this member that has writes which the shard lacks, by its directory."""
     primary, texts = shard.primary, {}
     for path in sorted({*member.aside, *member.replaced}):
+        is_comparable = member is not primary and path in member.aside and _is_of_shard(member.aside[path], shard)
         if path in member.replaced:
             texts[path] = (
                 f"{member.name} was replaced as a primary while it was cut off. It keeps its last writes in {path}"
             )
-        elif member is not primary and was_missed(member.aside[path], primary.loaded):
+        elif is_comparable and was_missed(member.aside[path], primary.loaded):
             texts[path] = f"{primary.name} has started from a stale disk. {member.name} keeps newer files in {path}"
+        elif is_comparable and _may_be_newer(member, path, primary):
+            texts[path] = (
+                f"{member.name} keeps files in {path} that may have writes which {primary.name} lacks. "
+                "Their times don't show which copy is newer: a rewrite, a full sync or `cp` changes them, too"
+            )
         elif member is primary and _was_loaded(member.aside[path], primary):
             continue  # this copy leads after all
         # The primary has restarted or was replaced since a run has compared them.
         elif path in member.newer or _set_of(member, path) in known:
-            texts[path] = f"an earlier primary has started from a stale disk. {member.name} keeps newer files in {path}"
+            texts[path] = f"an earlier primary may have had a stale disk. {member.name} keeps later files in {path}"
     return texts
+
+
+def _is_of_shard(position: Position, shard: ShardSurvey) -> bool:
+    """Whether files may be a copy of what the primary has loaded. A replica keeps its files when it changes shards."""
+    start = shard.primary.loaded
+    loaded = start.position if start is not None else None
+    # A shard may have got the slots of these files since its primary has started.
+    slots = loaded.slots if loaded is not None and loaded.slots else shard.slots
+    return not position.slots or not slots or bool(position.slots & slots)
+
+
+def _may_be_newer(member: Member, path: str, primary: Member) -> bool:
+    """A set that a run has let expire was compared with an earlier start, which knew more."""
+    return path not in member.reported and may_have_been_missed(member.aside[path], primary.loaded)
 
 
 def _set_of(member: Member, path: str) -> KeptSet:

@@ -2,6 +2,7 @@
 
 History decides, never the number of keys: a copy that clients have emptied is newer than one that has missed that.
 Within one replication history, the offsets tell. Otherwise the times of the last writes do, as well as clocks can.
+The time of a replica's base file is only an upper bound: a later write beats it, but a later base proves nothing.
 """
 
 from __future__ import annotations
@@ -36,6 +37,8 @@ def compare(one: Position, other: Position) -> Order:
         return Order.UNKNOWN if _may_be_stale(one, other) else Order.NEWER
     if _is_later(other, one):
         return Order.UNKNOWN if _may_be_stale(other, one) else Order.OLDER
+    if _may_lack_writes(one, other) or _may_lack_writes(other, one):
+        return Order.UNKNOWN
     return Order.SAME
 
 
@@ -68,5 +71,14 @@ def _is_later(one: Position, other: Position) -> bool:
 
 
 def _may_be_stale(later: Position, earlier: Position) -> bool:
-    """Whether a later snapshot may have older data. Offsets go on counting after a failover or a restart."""
+    """Whether later files may have older data."""
+    if later.is_upper_bound:
+        return not earlier.incomplete  # files that lack a full sync, or all since a snapshot, are the greater risk
+    # Offsets go on counting after a failover or a restart.
     return later.from_snapshot and not (earlier.history and later.offset >= earlier.offset)
+
+
+def _may_lack_writes(one: Position, other: Position) -> bool:
+    """Of two copies of which neither is later: whether `one` may only have been rewritten at that moment."""
+    was_idle = other.complete > max(other.written, one.written)  # then only a primary can be the other one
+    return one.is_upper_bound and not was_idle

@@ -83,12 +83,18 @@ class Recovery:
 
     @property
     def outdated(self) -> tuple[Seat, ...]:
-        """The members that lack writes of the leader. Clients may have deleted their keys since."""
+        """The members that lack writes of the leader, or can't show that they have them. Their keys may be deleted ones."""
         newest = self.leader.position if self.leader is not None else None
         if newest is None:
             return ()
-        older = (one for one in self.shard.replicas if one.position and compare(one.position, newest) is Order.OLDER)
-        return tuple(member.seat for member in older if member.seat is not None)
+        seats = []
+        for member in self.shard.replicas:
+            if member is self.leader or member.seat is None or member.position is None:
+                continue
+            is_unproved = _is_undecided(member.position, newest) and not member.position.blank
+            if is_unproved or compare(member.position, newest) is Order.OLDER:
+                seats.append(member.seat)
+        return tuple(seats)
 
     @property
     def awaited(self) -> tuple[Member, ...]:
@@ -139,6 +145,11 @@ def recover(shard: ShardSurvey, chosen: Collection[str] = ()) -> Recovery:
         return Recovery(shard, primary)
     if primary.running:  # it is held; a replica without keys has nothing to add
         replicas = [member for member in replicas if not _position(member).blank]
+    elif replicas and _starts_empty(shard):
+        # Its guard promotes no replica that has started with nothing but an empty base.
+        replicas = [member for member in replicas if not _has_only_empty_base(member)]
+        if not replicas:
+            return _led_by(shard, primary)
     if not replicas:
         return Recovery(shard, primary if primary.running else None)
     return _among(shard, replicas, chosen)
@@ -200,6 +211,37 @@ def was_missed(position: Position, start: Start | None) -> bool:
     return start.position.complete + margin < position.written < start.time
 
 
+def may_have_been_missed(position: Position, start: Start | None) -> bool:
+    """Whether files are much later than those with which the primary has started, and only upper bounds compare them."""
+    if start is None or start.position is None or position.blank:
+        return False
+    loaded = start.position
+    # A snapshot is compared by its offset, but an append-only file has none.
+    lacks_offsets = position.from_snapshot and not loaded.history
+    if not (lacks_offsets or _is_undecided(position, loaded)):
+        return False
+    complete = loaded.complete if loaded.at_least is None else loaded.at_least
+    return complete + STALE < position.written < start.time
+
+
+def _is_undecided(one: Position, other: Position) -> bool:
+    """Whether two copies can't be compared, since the time of one is only an upper bound."""
+    return (one.is_upper_bound or other.is_upper_bound) and compare(one, other) is Order.UNKNOWN
+
+
+def _starts_empty(shard: ShardSurvey) -> bool:
+    """Whether the primary has lost only its data files, so that its guard decides, and sees all members."""
+    primary = shard.primary
+    if primary.seat is None or primary.seat.leaving:
+        return False
+    return not (shard.orphaned or primary.damage or any(member.unknown for member in shard.members))
+
+
+def _has_only_empty_base(member: Member) -> bool:
+    position = _position(member)
+    return position.blank and position.is_upper_bound and not position.by_write
+
+
 def _with_primary(shard: ShardSurvey, replicas: Sequence[Member], chosen: Collection[str]) -> Recovery:
     """The primary has data. Only its own replicas can have newer data: it was elected in place of any other member."""
     primary = shard.primary
@@ -224,7 +266,26 @@ def _with_primary(shard: ShardSurvey, replicas: Sequence[Member], chosen: Collec
 def _among(shard: ShardSurvey, candidates: Sequence[Member], chosen: Collection[str]) -> Recovery:
     if newest := _newest(candidates):
         return _led_by(shard, newest[0])
-    return _chosen_among(shard, sorted(candidates, key=lambda member: -_position(member).written), chosen)
+    recovery = _chosen_among(shard, sorted(candidates, key=lambda member: -_position(member).written), chosen)
+    if recovery.rivals and (likeliest := _likeliest(candidates)):
+        return _led_by(shard, likeliest[0])
+    return recovery
+
+
+def _likeliest(members: Sequence[Member]) -> list[Member]:
+    """The members that may lead, if only upper bounds keep the copies from being ranked. The others' files go aside."""
+    unbeaten = []
+    for member in members:
+        if not any(compare(_position(member), _position(other)) is Order.OLDER for other in members):
+            unbeaten.append(member)
+    # A write shows until when a replica was in step. A later base does not.
+    if dated := [member for member in unbeaten if not _position(member).is_upper_bound]:
+        return [member for member in _newest(dated) if member.behind <= STALE]
+    # Each full sync of an idle shard leaves a base of the same size. If the sizes differ, so does the data.
+    sizes = {_position(member).base_size for member in unbeaten}
+    if len(sizes) > 1 or 0 in sizes:
+        return []
+    return sorted(unbeaten, key=lambda member: (member.behind, not member.follows, -_position(member).written))
 
 
 def _chosen_among(shard: ShardSurvey, rivals: Sequence[Member], chosen: Collection[str]) -> Recovery:
@@ -289,17 +350,20 @@ def _risks(shard: ShardSurvey, leader: Member) -> Iterator[str]:
             clients = "; if it still runs, its clients' writes will be lost" if member is shard.primary else ""
             yield f"{described(member)}{clients}"
         elif member.damage and member.follows and not serves and (lead := _lead(member, leader)) > STALE:
-            yield f"the damaged files of {member.name} have writes of {duration(lead)} more"
+            yield f"the damaged files of {member.name} have writes of up to {duration(lead)} more"
     if replaces and leader.behind > STALE and not _has_copy(shard.primary):
         gap = duration(leader.behind)
         yield f"its link broke up to {gap} before its primary failed: it has {_age(_position(leader))}"
 
 
 def _lead(member: Member, leader: Member) -> float:
-    """Seconds for which `member` got writes that the leader lacks."""
-    if member.position is None or compare(member.position, _position(leader)) is not Order.NEWER:
+    """Seconds for which `member` got writes that the leader lacks, or may have got them."""
+    if member.position is None or leader.position is None:
         return 0.0
-    return member.position.written - _position(leader).complete
+    is_newer = compare(member.position, leader.position) is Order.NEWER
+    if not (is_newer or _is_undecided(member.position, leader.position)):
+        return 0.0
+    return member.position.written - leader.position.complete
 
 
 def _has_copy(member: Member) -> bool:
@@ -313,5 +377,6 @@ def _position(member: Member) -> Position:
 
 def _age(position: Position) -> str:
     if position.written:
-        return f"the writes until {datetime.fromtimestamp(position.written, UTC):%Y-%m-%d %H:%M:%S} UTC"
+        text = f"the writes until {datetime.fromtimestamp(position.written, UTC):%Y-%m-%d %H:%M:%S} UTC"
+        return f"at most {text}" if position.is_upper_bound else text
     return f"the writes until offset {position.offset:,}" if position.offset > 1 else "data of unknown age"

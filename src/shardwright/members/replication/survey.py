@@ -194,6 +194,10 @@ def _answering(member: Member, answer: ServerAnswer) -> Member:
         return replace(member, position=None)
     # An append-only file has every write. Other files are all that a replica has until it reaches its primary.
     if on_disk is not None and (answer.aof_enabled or not heard):
+        if heard and on_disk.is_upper_bound:
+            # Its link shows what its files don't: it had all writes until the last contact, which is in whole seconds.
+            time = min(on_disk.written, in_memory.written)
+            on_disk = replace(on_disk, written=time, complete=time, error=max(on_disk.error, 1.0), at_least=None)
         history = in_memory if heard or answer.follows is None or on_disk.from_snapshot else on_disk
         return replace(member, position=_with_history(on_disk, history, blank=in_memory.blank))
     return replace(member, position=in_memory)

@@ -247,7 +247,10 @@ class _Cluster:
             return 0.0
         spans = []
         for failure in self.failures:
-            if failure.node == node_id and member.position.written < failure.seen + _LAST_ANSWER_ERROR:
+            # A write after its last answer shows that it came back. A rewrite or a save before the outage shows nothing.
+            is_dated = not (member.position.is_upper_bound or member.position.from_snapshot)
+            back_after = failure.seen + _LAST_ANSWER_ERROR if is_dated else failure.noted
+            if failure.node == node_id and member.position.written < back_after:
                 spans.append(failure.noted - failure.seen)
         return max(spans, default=0.0)
 

@@ -98,7 +98,13 @@ def _primary_address(
         return running[0]
     claims = {seat: addresses.get(seat) if seat in primaries else followed[seat] for seat in members}
     copies = {seat: member.position for seat, member in members.items() if member.position and claims[seat]}
-    newest = max(copies, key=lambda seat: (not seat.leaving, copies[seat].written), default=None)
+    replicas = {addresses.get(seat) for seat in copies if seat not in primaries}
+    ranks = {}
+    for seat, position in copies.items():
+        # A replica that has missed a failover names a replica. A rewrite may have made its files the latest.
+        is_contradicted = position.is_upper_bound and bool(primaries) and claims[seat] in replicas
+        ranks[seat] = (not seat.leaving, not is_contradicted, position.written)
+    newest = max(ranks, key=ranks.__getitem__, default=None)
     return claims[newest] if newest is not None else None
 
 

@@ -29,7 +29,7 @@ LINK_ERROR = 10.0
 """Seconds by which the last contact of a replica may be later than its last write: a primary pings that often."""
 
 _QUESTIONS: tuple[Command, ...] = (
-    ("INFO", "server", "replication", "persistence", "keyspace", "stats"),
+    ("INFO", "server", "replication", "persistence", "keyspace", "stats", "memory"),
     ("CONFIG", "GET", COPY_DELAY),
 )
 
@@ -80,7 +80,7 @@ def _parsed(info: Mapping[str, str], settings: Mapping[str, str], now: float) ->
         offset=number(info, "slave_repl_offset" if replica else "master_repl_offset"),
         former_history=printable(info.get("master_replid2", ""), 40),
         forked=number(info, "second_repl_offset"),
-        blank=not ServerLoad.of(info).keys,
+        blank=not (ServerLoad.of(info).keys or number(info, "number_of_libraries")),
     )
     replicated = number(info, "total_net_repl_input_bytes")
     has_data = not replica and leads_with_copy(forked=position.forked, replicated=replicated)
