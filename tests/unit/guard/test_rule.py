@@ -18,6 +18,7 @@ from tests.kit.projects.environments import ROOT
 from shardwright.members.replication.recovery import recover
 from shardwright.members.replication.survey import Member, ShardSurvey
 from shardwright.model.disk import Position
+from shardwright.model.seat import Seat
 
 PARTS = ROOT / "templates/sh/guard"
 RULE = (PARTS / "rule.sh").read_text() + (PARTS / "sentinel_rule.sh").read_text()
@@ -184,7 +185,8 @@ def position_of(lead: int, history: str, *, snapshot: bool) -> Position:
 def survey_of(state: State) -> ShardSurvey:
     disk = position_of(0, "usual" * state.has_offsets, snapshot=state.has_offsets)
     disk = replace(disk, incomplete="stale" in state.facts)
-    primary = Member("p", position=None if "lost" in state.facts else disk, crashed="crashed" in state.facts)
+    files = None if "lost" in state.facts else disk
+    primary = Member("p", Seat("p", "p"), files, crashed="crashed" in state.facts)
     restarted = ("restarted", "empty", "rewritten", "functions", "emptied", "unused")
     replicas = []
     for peer in state.peers:
