@@ -64,7 +64,8 @@ options: {}
 notes:
   - Use it with C(run_once) and C(any_errors_fatal). It works on all hosts of the play that belong to the cluster, through
     their own connection and become settings, and leaves other hosts alone.
-  - An option that you leave out is taken from the variable C(shardwright_<option>) of the first host of the cluster.
+  - An option that you leave out is taken from the variable C(shardwright_<option>).
+    The hosts of the cluster must agree on it.
     C(keep) of a prune and C(start_over) of a restore are C(shardwright_prune_keep) and C(shardwright_restore_start_over).
 attributes:
   check_mode:
