@@ -388,7 +388,7 @@ class TestFailures:
         hosts[1].exec("systemctl stop holder")
 
         lab.reset("h2", rekey=True)
-        explained(cluster.play("-vvv"), "host-key-changed", "h2 (", "only then replace its key there")
+        explained(cluster.play("-vvv"), "host-key-changed", "h2 (", "first compare the fingerprint")
         lab.trust()
         lab.stop("h2")
         down = cluster.play("-vvv")
