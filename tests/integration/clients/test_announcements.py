@@ -108,6 +108,29 @@ def test_a_cluster_with_keys_but_without_clients_gets_no_warning(tmp_path, binar
 
 
 @pytest.mark.long
+@both_engines
+def test_a_reader_that_connects_for_each_call_is_told_from_our_own_checks(tmp_path, binary):
+    with claimed(tmp_path) as local:
+        local.write(with_engine(local.spec(), binary))
+        run(local, "deploy")
+        with redis.RedisCluster("127.0.0.1", local.ports[0], password=CANARY) as cluster:
+            for key in CHANNELS:
+                cluster.set(key, "value")
+            primary = cluster.get_node_from_key(CHANNELS[0]).port
+        replica = client("127.0.0.1", primary).info()["slave0"]["port"]
+        run(local, "verify", "--deep")
+        run(local, "verify")
+        assert CODE not in run(local, "restart", "--dry").out
+
+        for _ in range(50):
+            with closing(client("127.0.0.1", replica)) as reader:
+                reader.readonly()
+                assert reader.get(CHANNELS[0]) == "value"
+
+        assert f"calls of READONLY on here:{replica}," in run(local, "restart", "--dry").out
+
+
+@pytest.mark.long
 @pytest.mark.skipif(not shutil.which("haproxy"), reason="no haproxy here")
 @both_engines
 def test_sentinels_and_haproxy_are_no_clients_but_a_reader_on_a_replica_is(tmp_path, binary):

@@ -20,6 +20,7 @@ CHANNELS = [b"bar", b"{bar}x", b"foo"]
 """`bar` is in slot 5061, and `foo` in 12182."""
 REFUSED = ReplyError("ERR unknown command")
 SCRIPTS = {"cmdstat_evalsha": "calls=310,usec=900,usec_per_call=2.90,rejected_calls=4,failed_calls=0"}
+PHP = {"cmdstat_readonly": "calls=504", "cmdstat_select": "calls=4"}
 
 
 def restart(seat):
@@ -87,6 +88,7 @@ def using(library, version=""):
         (Servers(REPLICA, [line("ping", flags="r")]), [Reset(REPLICA, 0)], "read from replicas", ": 1 connection "),
         (Servers(REPLICA, [line("json.get")]), [restart(REPLICA)], "read from replicas", ": 1 connection "),
         (Servers(REPLICA, REFUSED, connected_clients=9), [restart(REPLICA)], "read from replicas", "up to 7"),
+        (Servers(REPLICA, **PHP), [restart(REPLICA)], "read from replicas", "500 calls of READONLY on h2:1"),
         (using("Lettuce", "6.6.0.RELEASE/643bd47"), [MOVE], "Lettuce 6", "2 connections, and 6,001 slots move"),
         (using("Lettuce(spring-data-redis_v3.5.0)"), [Meet(REPLICA, PRIMARY), HAND_OVER], "Lettuce 6", "hands over"),
         (using("Lettuce", "6.6.0"), [Reset(REPLICA, 0), Shutdown(REPLICA)], "Lettuce 6", "and 1 server stops"),
@@ -110,6 +112,9 @@ def test_a_kind_of_client_gets_one_warning_with_its_number(servers, steps, kind,
     [
         (Servers(), [MOVE, HAND_OVER, restart(PRIMARY), restart(REPLICA)]),
         (Servers(**SCRIPTS), [restart(REPLICA)]),
+        (Servers(REPLICA, **PHP), [HAND_OVER, restart(PRIMARY)]),
+        (Servers(REPLICA, cmdstat_readonly="calls=9", cmdstat_select="calls=9"), [restart(REPLICA)]),
+        (Servers(REPLICA, cmdstat_readonly="calls=9,failed_calls=9"), [restart(REPLICA)]),
         (Servers(imported=True, **SCRIPTS), [HAND_OVER]),
         (Servers(OTHER, **SCRIPTS), [MOVE, HAND_OVER]),
         (Servers(REPLICA, **SCRIPTS), [restart(REPLICA)]),

@@ -12,7 +12,7 @@ from dataclasses import dataclass, field, replace
 from functools import cache
 
 from shardwright.engines.acl_roles import allowed
-from shardwright.server.command_calls import calls_in
+from shardwright.server.command_calls import Calls, calls_in
 
 MOST_CLIENTS = 5_000
 MOST_CHANNELS = 10_000
@@ -60,6 +60,8 @@ class Usage:
         drivers: how many connections each library has.
         readers: how many of these read from it, if it is a replica.
         unlisted: its connections, if they were not listed. Some may be no clients.
+        readonly_calls: how often clients have sent READONLY since its start, if it is a replica. That also shows readers
+            which connect for each call. shardwright sends a SELECT with each of its own, so those are taken off.
     """
 
     is_primary: bool = True
@@ -70,13 +72,17 @@ class Usage:
     drivers: Mapping[Driver, int] = field(default_factory=dict)
     readers: int = 0
     unlisted: int = 0
+    readonly_calls: int = 0
 
     @classmethod
     def of(cls, info: Mapping[str, str]) -> Usage:
         """What the fields of INFO tell."""
         calls = calls_in(info)
+        is_primary = info.get("role") != "slave"
+        readonly, select = calls.get("readonly", Calls()), calls.get("select", Calls())
         return cls(
-            is_primary=info.get("role") != "slave",
+            is_primary=is_primary,
+            readonly_calls=0 if is_primary else max(0, readonly.run - readonly.failed - select.run),
             script_calls=sum(calls[name].run for name in ("evalsha", "evalsha_ro") if name in calls),
             has_subscribers=bool(_number(info, "pubsub_channels") or _number(info, "pubsub_patterns")),
             shard_channels=_number(info, "pubsubshard_channels"),

@@ -37,7 +37,8 @@ def _scripts(disruption: Disruption, usages: Mapping[Seat, Usage]) -> Iterator[F
     calls: dict[Seat, int] = {}
     for seat, usage in usages.items():
         # A replica without readers has its count from its time as a primary.
-        is_in_use = usage.script_calls and (usage.is_primary or usage.readers or usage.unlisted)
+        has_readers = usage.readers or usage.unlisted or usage.readonly_calls
+        is_in_use = usage.script_calls and (usage.is_primary or has_readers)
         if is_in_use and seat in disruption.restarted | disruption.demoted | disruption.sources:
             calls[seat] = usage.script_calls
     if not calls:
@@ -85,6 +86,7 @@ def _sharded_subscribers(disruption: Disruption, usages: Mapping[Seat, Usage]) -
 
 def _replica_readers(disruption: Disruption, usages: Mapping[Seat, Usage]) -> Iterator[Finding]:
     connections: dict[Seat, int] = {}
+    readonly_calls: dict[Seat, int] = {}
     is_exact = True
     for seat, usage in usages.items():
         if usage.is_primary or seat not in disruption.restarted | disruption.emptied:
@@ -92,11 +94,19 @@ def _replica_readers(disruption: Disruption, usages: Mapping[Seat, Usage]) -> It
         if usage.readers or usage.unlisted:
             connections[seat] = usage.readers + usage.unlisted
             is_exact = is_exact and not usage.unlisted
-    if not connections:
+        elif usage.readonly_calls:
+            readonly_calls[seat] = usage.readonly_calls
+    signs = []
+    if connections:
+        number = ("" if is_exact else "up to ") + count(sum(connections.values()), "connection")
+        signs.append(f"{number} on {_servers(connections)}")
+    if readonly_calls:
+        number = count(sum(readonly_calls.values()), "call")
+        signs.append(f"{number} of READONLY on {_servers(readonly_calls)}, by clients that are not connected now")
+    if not signs:
         return
-    number = ("" if is_exact else "up to ") + count(sum(connections.values()), "connection")
     message = (
-        f"clients read from replicas that restart, sync again or leave: {number} on {_servers(connections)}. "
+        f"clients read from replicas that restart, sync again or leave: {'; '.join(signs)}. "
         "Meanwhile their reads can fail with LOADING or MASTERDOWN, or return old values"
     )
     hint = "repeat a failed read on the primary, and read there whatever must be current"
