@@ -310,7 +310,7 @@ def test_time_series_learn_the_shards_and_lose_no_rules_without_consent(deployme
     assert "nothing was changed" in deployment.deploy(series).out
     deployment.cluster(shards=4)
     deployment.deploy(series)  # no key has a rule
-    assert refreshes() == [3, 3, 3, 1]
+    assert refreshes() == [4, 4, 4, 2]  # after the move, and at the end
 
     assert deployment.each_key("TIMESERIES.ADD") == {2}
     succeeded(deployment.run("backup create", "--to", "backups"))

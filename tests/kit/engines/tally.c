@@ -7,7 +7,7 @@
  * snapshots have it, and INFO reports it as NAME_number_of_indexes.
  *
  * With SERIES it has two commands of RedisTimeSeries: TS.INFO, which shows a compaction rule for a number above 1, and
- * NAME.REFRESHCLUSTER, which does nothing. INFO commandstats counts its calls.
+ * NAME.REFRESHCLUSTER, which only logs the same line as the real one. INFO commandstats counts its calls.
  */
 #include <stddef.h>
 #include <stdint.h>
@@ -35,6 +35,7 @@ typedef int Setter(const char *name, long long value, void *own, void **error);
     X(int, ReplyWithNull, void *) \
     X(int, ReplyWithArray, void *, long) \
     X(int, ReplyWithSimpleString, void *, const char *) \
+    X(void, Log, void *, const char *, const char *, ...) \
     X(int, WrongArity, void *) \
     X(int, ReplicateVerbatim, void *) \
     X(void, SaveSigned, void *, int64_t) \
@@ -116,7 +117,10 @@ static int describe(void *context, void **words, int count) {
     return rules ? ReplyWithSimpleString(context, "a rule") : 0;
 }
 
-static int refresh(void *context, void **words, int count) { return ReplyWithSimpleString(context, "OK"); }
+static int refresh(void *context, void **words, int count) {
+    Log(context, "notice", "Got cluster refresh command");
+    return ReplyWithSimpleString(context, "OK");
+}
 
 int RedisModule_OnLoad(void *context, void **arguments, int count) {
     int (*find)(const char *, void *) = *(void **)context;

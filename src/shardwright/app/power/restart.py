@@ -21,7 +21,7 @@ from shardwright.members.run_context import RunContext
 from shardwright.members.settings.control.undo_leftovers import undo_steps
 from shardwright.model.consent import missing_consent
 from shardwright.model.option_words import ENVIRONMENT
-from shardwright.model.plan import Configure, Failover, Plan, Restart, Step
+from shardwright.model.plan import Configure, Failover, Plan, RefreshTimeSeries, Restart, Step
 from shardwright.model.price import Price
 from shardwright.model.process import seat_name
 from shardwright.model.seat import Seat
@@ -126,7 +126,9 @@ def _plan(session: Session, context: RunContext) -> _Planned:
 def _belongs_to_restart(step: Step) -> bool:
     if isinstance(step, Configure):
         return step.setting in _LENT
-    return isinstance(step, Failover | EndFailover) or (isinstance(step, Restart) and not step.takes_over)
+    if isinstance(step, Restart):
+        return not step.takes_over
+    return isinstance(step, Failover | EndFailover | RefreshTimeSeries)
 
 
 def _with_reason(start: StartState) -> StartState:

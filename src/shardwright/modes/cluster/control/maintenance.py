@@ -19,7 +19,7 @@ from shardwright.model.progress import reporting
 from shardwright.model.seat import Seat
 from shardwright.modes.cluster.before_kill import plan_before_kill
 from shardwright.modes.cluster.control.converge import await_views
-from shardwright.modes.cluster.control.migration.time_series import refresh_time_series
+from shardwright.modes.cluster.control.migration.time_series import ViewRefresher, refresh_time_series
 from shardwright.modes.cluster.control.observation.hidden_keys import refuse_restart_with_hidden_keys
 from shardwright.modes.cluster.control.observation.observe import read_state
 from shardwright.modes.cluster.control.observation.read_restart_needs import RestartNeeds
@@ -65,7 +65,6 @@ class ClusterMaintenance:
         """See `Maintenance.fail_over`."""
         phase = Phase("fail over", (step,), Until.HANDED_OVER, failover_limit(self._topology))
         self._carry_out(phase, step.primary.host)
-        refresh_time_series(self._state, self._context)
 
     def plan_before_kill(self, failing: Collection[Seat]) -> Plan:
         """See `Maintenance.plan_before_kill`."""
@@ -89,6 +88,7 @@ class ClusterMaintenance:
                 if not left:
                     # Not before the failover: the old primaries may refuse writes.
                     await_saved({step.node: state.nodes[step.node].view for step in phase.steps}, context)
+                    ViewRefresher(phase, self._state, self._topology, context).finish(state)
                     return
                 if elections.can_retry():
                     refusals = sender.send(left)

@@ -31,6 +31,7 @@ from shardwright.model.plan import (
 )
 from shardwright.model.progress import PhaseProgress
 from shardwright.model.seat import Seat
+from shardwright.modes.cluster.control.migration.time_series import ViewRefresher
 from shardwright.modes.cluster.control.observation.read_restart_needs import RestartNeeds
 from shardwright.modes.cluster.control.phases.apply import PhaseSender, Refusal
 from shardwright.modes.cluster.control.phases.diagnose import bus_error, unmet_error
@@ -69,13 +70,15 @@ class PhaseRunner:
         """
         if await_saved(self._relied_on(phase, before), self.context):
             return None
+        refresher = ViewRefresher(phase, before, self.topology, self.context)
         with self.context.frame.running(phase, stepwise=True) as progress:
             if primaries := delaying_primaries(phase, before):
                 with syncing_at_once(primaries, self.context.transport):
-                    self._send_and_wait(phase, before, progress, last=last)
+                    self._send_and_wait(phase, before, progress, refresher, last=last)
                 after = None  # the last look has seen the temporary setting
             else:
-                after = self._send_and_wait(phase, before, progress, last=last)
+                after = self._send_and_wait(phase, before, progress, refresher, last=last)
+            refresher.finish(after)
         if repair := shrink_phase(phase, before.views, before.links):
             with self.context.frame.running(repair):
                 shrink_files(repair, self.context)
@@ -97,7 +100,7 @@ class PhaseRunner:
         return {seat: node.view for seat, node in before.nodes.items() if seat in seats}
 
     def _send_and_wait(
-        self, phase: Phase, before: ClusterState, progress: PhaseProgress, *, last: bool
+        self, phase: Phase, before: ClusterState, progress: PhaseProgress, refresher: ViewRefresher, *, last: bool
     ) -> ClusterState | None:
         sending = PhaseSender(phase, before, self.context)
         if changed := self._restart(phase, before, sending):
@@ -127,7 +130,7 @@ class PhaseRunner:
             progress.give_up(f"{passing[0].step}: {passing[0].message}")
             return None
         later = [refusal.step for refusal in refusals if may_retry(refusal)]
-        return self._await_end(phase, before, sending, elections, later, progress)
+        return self._await_end(phase, before, sending, elections, later, progress, refresher)
 
     def _restart(self, phase: Phase, before: ClusterState, sending: PhaseSender) -> str:
         """Restart the servers of the phase's restart steps.
@@ -181,11 +184,13 @@ class PhaseRunner:
         elections: Elections,
         later: list[Step],
         progress: PhaseProgress,
+        refresher: ViewRefresher,
     ) -> ClusterState | None:
         """Wait until the phase is done. Meanwhile, repeat failover requests and the steps in `later`."""
         context = self.context
 
         def retry() -> bool:
+            refresher.catch_started()
             if elections.can_retry():
                 sending.send()
             if later:
