@@ -37,10 +37,14 @@ class Placement:
 
 @dataclass(frozen=True, slots=True)
 class HostResources:
-    """What a host gives to its servers: the engine's `version`, or empty; and `memory` in bytes, or 0, if unknown."""
+    """What a host gives to its servers: the engine's `version`, or empty; and `memory` in bytes, or 0, if unknown.
+
+    `clock_offset` is its clock minus that of this machine, in seconds; None if unknown.
+    """
 
     version: str
     memory: int
+    clock_offset: float | None = None
 
 
 @dataclass(frozen=True, slots=True)

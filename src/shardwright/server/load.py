@@ -66,6 +66,8 @@ class ServerLoad:
         rewrite: the new append-only file that it is writing, if any.
         child: the process that saves for it, if any.
         good_replicas: replicas within `min-replicas-max-lag`; None if it needs none to accept writes.
+        expiring_fields: whether a field of a hash has a time to live.
+        clock: its time, in seconds since 1970; None if that was not read. It is in the section ``server``.
     """
 
     databases: Mapping[int, int] = field(default_factory=dict)
@@ -100,6 +102,13 @@ class ServerLoad:
     rewrite: AofRewrite | None = None
     child: SaveChild | None = None
     good_replicas: int | None = None
+    expiring_fields: bool = False
+    clock: float | None = field(default=None, compare=False)
+
+    @property
+    def has_ttls(self) -> bool:
+        """Whether any key, or any field of a hash, has a time to live."""
+        return bool(self.expiring) or self.expiring_fields
 
     @property
     def keys(self) -> int:
@@ -144,6 +153,8 @@ class ServerLoad:
             rewrite=AofRewrite.of(info),
             child=SaveChild.of(info),
             good_replicas=_number(info, _GOOD) if _GOOD in info else None,
+            expiring_fields=any(has_field_ttls(found.string) for found in keyspace.values()),
+            clock=_number(info, "server_time_usec") / 1e6 or None,
         )
 
     def with_clients(self, client_list: Sequence[str]) -> ServerLoad:

@@ -13,17 +13,23 @@ from shardwright.members.replication.roll import RollingShard, roll
 from shardwright.members.replication.waves import WaveLimits
 from shardwright.model.plan import Failover
 from shardwright.model.seat import Seat
+from shardwright.server.load import ServerLoad
 
 A1, A2, B1, B2, C1, C2 = (Seat(f"{host}:{port}", host, host) for host in "abc" for port in (1, 2))
 
 
+def load(clock: float = 1000.0) -> ServerLoad:
+    return ServerLoad(expiring=1, clock=clock)
+
+
 def view(**changes: object) -> SimpleNamespace:
-    sound = {"primary_link_up": True, "syncing": False, "failing": (), "version": "9.1.2"}
+    sound = {"primary_link_up": True, "syncing": False, "failing": (), "version": "9.1.2", "load": load()}
     return SimpleNamespace(**sound | changes)
 
 
 @pytest.mark.parametrize(
-    "flaw", [{"primary_link_up": False}, {"syncing": True}, {"failing": ("disk full",)}, {"version": "8.1.1"}]
+    "flaw",
+    [{"primary_link_up": False}, {"syncing": True}, {"failing": ("full",)}, {"version": "8.1.1"}, {"load": load(1061)}],
 )
 def test_a_replica_without_a_flaw_takes_over_whatever_its_rank(flaw: dict[str, object]) -> None:
     candidates = [Candidate.of(B1, view(**flaw), view()), Candidate.of(C1, view(version="9.1.0"), view())]

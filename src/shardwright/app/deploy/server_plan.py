@@ -7,6 +7,7 @@ from contextlib import suppress
 from dataclasses import replace
 
 from shardwright.app.session import Session
+from shardwright.app.site import KeepsLook
 from shardwright.errors import ObservationError, ServersSilent, ShardwrightError
 from shardwright.members.replication.control.blocked_servers import refuse_blocked
 from shardwright.model.consent import missing_consent
@@ -102,7 +103,7 @@ def check_plan(session: Session, supervisor: Supervisor | None, *, knows_options
             restart = context.restart and knows_options
             expected = replace(context, supervisor=supervisor, restart=restart, deep=False)
             if new := session.site.new_processes():
-                coming = session.mode.growth_plan(expected, new)
+                coming = session.mode.growth_plan(replace(expected, host_clocks=_host_clocks(session)), new)
             else:
                 coming = session.mode.preview_plan(expected).made
             if session.request.dry:  # it has no other plan while the new servers are missing
@@ -118,6 +119,11 @@ def check_plan(session: Session, supervisor: Supervisor | None, *, knows_options
     refusal = missing_consent(coming.hazards, (*session.request.allow, *_OF_INCIDENTS), "the plan")
     if refusal is not None and knows_options:
         raise refusal
+
+
+def _host_clocks(session: Session) -> dict[str, float]:
+    hosts = session.site.resources() if isinstance(session.site, KeepsLook) else {}
+    return {name: host.clock_offset for name, host in hosts.items() if host.clock_offset is not None}
 
 
 def check_upgrade(session: Session, restarted: Collection[Seat]) -> None:

@@ -637,9 +637,10 @@ class HostSite(RunHosts, KeepsLook, StartsServers, SwitchesBus):
 
     def resources(self) -> dict[str, HostResources]:
         """See `KeepsLook.resources`."""
-        from shardwright.platforms.hosts.changes.host_resources import resources_of  # only restores need it
+        from shardwright.platforms.hosts.changes.host_resources import resources_of  # few runs need it
 
-        return {host.spec.name: resources_of(*host.seen) for host in self.included if host.seen is not None}
+        seen = [(host, resources_of(*host.seen)) for host in self.included if host.seen is not None]
+        return {host.spec.name: replace(resources, clock_offset=host.least_clock_offset) for host, resources in seen}
 
     def seed_files(self) -> HostSeedFiles:
         """See `Site.seed_files`."""

@@ -146,7 +146,7 @@ class _FileImport(Job[ImportStep]):
                     self._load(loadable)
                 source, earlier_keys = self._source, checks.keys
                 with self._meter.planning(f"check {source.name}"):
-                    checks.add(source, loadable.origin)
+                    checks.add(source, loadable.origin, saved_at=loadable.saved_at)
                 self._keys[source.name] = checks.keys - earlier_keys
                 if LIBRARY in read_functions(source.transport, source.seat):
                     session.warn(f"{source.name} was saved during an import that had not finished, so it may lack keys")

@@ -102,7 +102,7 @@ class FirstCopy:
             self.checks = Checks(self.target, resumed=self.resumed and is_alone)
             for source, shard in zip(self.sources, self.shards, strict=True):
                 product, version = product_of(shard.info)
-                self.checks.add(source, (product, Version.parse(version)))
+                self.checks.add(source, (product, Version.parse(version)), shard.clock_offset)
             for warning in self.checks.warnings:
                 self.session.warn(warning)
             slots, example = self._find_extra_keys()

@@ -20,19 +20,22 @@ from shardwright.imports.control.rdb_files import AOF_HINT, RdbFile, unreadable
 from shardwright.imports.control.source import Source
 from shardwright.model.consent import missing_consent
 from shardwright.model.server_modules import Module
+from shardwright.server.replies import number
 
 
 @dataclass(frozen=True, slots=True)
 class LoadableFile:
     """A file, and the program that loads it. If that is `lacking`, Valkey tries to read a later format of Redis.
 
-    `origin` is the server that has written the file, if the file names it.
+    `origin` is the server that has written the file, if the file names it. `saved_at` is that server's time then,
+    in seconds since 1970; 0 if unknown.
     """
 
     file: RdbFile
     program: Path
     lacking: PlanError | None = None
     origin: Origin | None = None
+    saved_at: int = 0
 
     @contextmanager
     def loaded(self, modules: Sequence[Module]) -> Iterator[Source]:
@@ -99,7 +102,7 @@ def loadable_file(session: Session, programs: Programs, path: Path) -> LoadableF
     hazards = tuple(local_hazards(needed, available_memory()))
     if refusal := missing_consent(hazards, session.request.allow, f"loading {file.path}"):
         raise refusal
-    return replace(loadable, origin=_origin(notes))
+    return replace(loadable, origin=_origin(notes), saved_at=number(notes, "ctime"))
 
 
 def _is_named(path: Path, sources: Sequence[str]) -> bool:

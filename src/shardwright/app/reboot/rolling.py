@@ -24,6 +24,7 @@ from shardwright.members.replication.maintenance import (
     Group,
     after,
     downtime_hazards,
+    handover_hazards,
     handovers,
     next_host,
     require_readable,
@@ -34,6 +35,7 @@ from shardwright.members.replication.roll import may_have_damaged_aof
 from shardwright.members.replication.sync_memory import require_sync_memory
 from shardwright.members.replication.unsaved_copies import unsaved
 from shardwright.members.run_context import RunContext
+from shardwright.model.consent import require_allowed
 from shardwright.model.option_words import LOGS_LINE
 from shardwright.model.plan import Failover, Hazard, Phase, Plan, Restart, Until
 from shardwright.model.progress import PhaseProgress
@@ -181,7 +183,8 @@ class RollingReboot(Job[RebootStep]):
         mode_hazards = self.servers.hazards(self.due)
         self.context.keys.allow(hazards)
         self._require_memory(groups)
-        return Plan((_BEGIN, *self._phases(groups)), (*hazards, *mode_hazards))
+        phases = (_BEGIN, *self._phases(groups))
+        return Plan(phases, (*hazards, *mode_hazards, *handover_hazards(groups, _failovers(phases))))
 
     def carry_out(self, phase: Phase[RebootStep], progress: PhaseProgress) -> None:
         """See `Job.carry_out`."""
@@ -221,8 +224,7 @@ class RollingReboot(Job[RebootStep]):
         """See `Job.announce`."""
         hosts = {step.host for step in plan.steps if isinstance(step, Reboot | RestartReplaced)}
         restarts = [Restart(seat, "its host reboots") for seat in self._seats if seat.host in hosts]
-        failovers = [step.failover for step in plan.steps if isinstance(step, HandOver | Spread)]
-        self.context.announce([*failovers, *restarts])
+        self.context.announce([*_failovers(plan.phases), *restarts])
 
     def finish(self) -> None:
         """If the deployment is healthy, remove the notes, so that the next run starts over."""
@@ -318,6 +320,8 @@ class RollingReboot(Job[RebootStep]):
 
     def _require_possible(self, phase: Phase[RebootStep], groups: Sequence[Group]) -> None:
         """Refuse the next phase by the roles that were just read."""
+        # A host may have come back from its reboot with a wrong clock.
+        require_allowed(handover_hazards(groups, _failovers([phase])), self.context.allowed, self.subject)
         if self.delegates(phase) and self._failovers_in_a_row >= TRIES * len(groups):
             found = f"{self._host} still has a primary" if self._host else "the primaries are not spread"
             hint = "something else changes this deployment at the same time; stop it and run again"
@@ -435,6 +439,10 @@ class RollingReboot(Job[RebootStep]):
             return ApplyError("wait-timed-out", f"after {CATCH_UP_LIMIT:.0f} s, {detail}", hint=LOOK_CLOSER)
 
         Wait(self.context.clock, CATCH_UP_LIMIT, progress=progress.progress, phase=progress.name).until(lag, timed_out)
+
+
+def _failovers(phases: Sequence[Phase[RebootStep]]) -> list[Failover]:
+    return [step.failover for phase in phases for step in phase.steps if isinstance(step, HandOver | Spread)]
 
 
 def _shards_on(name: str, groups: Sequence[Group]) -> list[Group]:

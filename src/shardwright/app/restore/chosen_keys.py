@@ -13,6 +13,7 @@ from shardwright.app.backup.data_access import members, note_keeper, unfinished_
 from shardwright.app.request import Request
 from shardwright.app.restore import keys as restore
 from shardwright.app.restore import preflight
+from shardwright.app.restore.clocks import require_server_clocks
 from shardwright.app.restore.history import options_of
 from shardwright.app.restore.key_restore import END, KeyRestore, RestoreStep
 from shardwright.app.session import Session
@@ -132,6 +133,7 @@ def _checked_matches(session: Session, source: SetReader, choice: _Choice, trans
     preflight.require_format(source, snapshots, targets)
     preflight.refuse(module_refusals(source.backup, session.environment.spec.modules, targets))
     preflight.require_indexes(session, source, targets)
+    require_server_clocks(session, source, choice.owners, transport)
     largest = max(snapshot.memory for snapshot in snapshots)
     preflight.require_consent(session, local_hazards(largest, available_memory()))
     matches = MatchingKeys(pattern, choice.shards, min(target.databases for target in targets), transport)

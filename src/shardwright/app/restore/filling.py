@@ -11,6 +11,7 @@ from shardwright.app.data_safety.unfinished_restore import accepts
 from shardwright.app.environment import Environment
 from shardwright.app.executor import execute
 from shardwright.app.restore.all_keys import AllKeys, shards_to_fill
+from shardwright.app.restore.clocks import require_server_clocks
 from shardwright.app.restore.earlier_rebuild import new_record, read_record, write_record
 from shardwright.app.restore.key_restore import RestoreStep
 from shardwright.app.restore.preflight import require_fit, require_indexes
@@ -94,6 +95,7 @@ class _KeysOfRebuild(AllKeys):
         targets = [read_target(transport, shard.primary) for shard in shards]
         require_fit(self.source, backup.shards, targets)  # their version may not have been known before
         require_indexes(self.session, self.source, targets)
+        require_server_clocks(self.session, self.source, shards, transport)
         return shards
 
     def plan(self) -> Plan[RestoreStep]:

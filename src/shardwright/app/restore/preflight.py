@@ -10,6 +10,7 @@ from contextlib import closing
 from itertools import chain
 
 from shardwright.app.backup.local_engine import keep_local_engine, local_modules
+from shardwright.app.restore.clocks import require_server_clocks
 from shardwright.app.session import Session
 from shardwright.backups.backup_modules import index_hazards, module_refusals, unlisted_modules
 from shardwright.backups.control.set_reader import SetReader
@@ -42,6 +43,7 @@ def require_running_fit(
     targets = running_targets(shards, transport)
     require_fit(source, snapshots, targets)
     refuse(module_refusals(source.backup, session.environment.spec.modules, targets))
+    require_server_clocks(session, source, shards, transport)
     require_copyable(session, source, snapshots, targets)
 
 

@@ -10,11 +10,13 @@ from __future__ import annotations
 import shlex
 from contextlib import suppress
 from dataclasses import dataclass, replace
+from itertools import chain
 
 from shardwright.app.data_safety.unfinished_restore import accepts, closed
 from shardwright.app.deploy.plan import preview, preview_places
 from shardwright.app.deploy.stages import Deploy
 from shardwright.app.environment import Environment
+from shardwright.app.restore.clocks import require_host_clocks
 from shardwright.app.restore.earlier_rebuild import passed_over
 from shardwright.app.restore.filling import SECONDS, fill
 from shardwright.app.restore.keys import require_room
@@ -146,6 +148,8 @@ class _Rebuild(Deploy):
         why = why or memory_obstacle(wanted, snapshots, rooms, session.request.allow)
         transfer = self._check_snapshots(None if why else files)
         require_fit(source, snapshots, targets)
+        seeds = seeds_of(wanted, session.request.primary)
+        require_host_clocks(session, source, chain(*seeds.layouts({} if why else seeds.choose(snapshots))), hosts)
         if why:
             # A seed boot is impossible, so the keys must pass through this machine.
             require_room(session, snapshots, planned_shards(wanted), rooms)

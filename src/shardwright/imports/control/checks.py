@@ -6,6 +6,7 @@ A key that the target already has with the same value is no obstacle. So an impo
 from __future__ import annotations
 
 import re
+import time
 from collections import Counter
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
@@ -25,6 +26,8 @@ from shardwright.imports.control.copy_keys import largest_dump, largest_value, p
 from shardwright.imports.control.duplicates import KeyNames
 from shardwright.imports.control.source import DUMPED, FIELD_TTLS, PRODUCER_IDS, Sighting, Source
 from shardwright.imports.control.target import Target
+from shardwright.members.replication.clocks import hazards_against, voted_clock_hazards
+from shardwright.members.replication.control.read_clocks import read_offsets
 from shardwright.model.hazard_kind import HazardKind
 from shardwright.model.plan import Hazard
 from shardwright.model.slots import ALL_SLOTS, slot_of
@@ -109,14 +112,22 @@ class Checks:
         self.functions: dict[str, bytes] = {}
         self.warnings: list[str] = []
 
-    def add(self, source: Source, origin: Origin | None) -> None:
-        """Check one more source. It is not needed afterwards. `origin` is None for a file that does not name it."""
+    def add(self, source: Source, origin: Origin | None, clock_offset: float | None = None, saved_at: int = 0) -> None:
+        """Check one more source. It is not needed afterwards.
+
+        Args:
+            source: the server that has the keys now.
+            origin: the server that has written them; None for a file that does not name it.
+            clock_offset: its clock minus ours, in seconds, if it runs.
+            saved_at: otherwise, its time when it saved the file; 0 if unknown.
+        """
         unknown = origin if origin is not None and not is_known_series(*origin) else None
         info = read_info(source.transport, source.seat)
         load = ServerLoad.of(info)
         memory = max(0, number(info, "used_memory") - sum(number(info, name) for name in _NOT_DATA))
         self._check_functions(source)
         self._check_clock(source, load)
+        self._check_early_expiry(source, load, clock_offset, saved_at)
         has_modules = self._check_modules(source)
         weighs = sum(self._needs) + memory > self._least_room() or memory > largest_value(self._target) // 2
         weighs = weighs or unknown is not None
@@ -390,6 +401,17 @@ class Checks:
         if gap > CLOCK_SECONDS:
             text = f"the clock of {seat} differs by {duration(gap)} from the one that reads {source.name}"
             self.warnings.append(f"{text}, so keys may expire earlier or later by as much")
+
+    def _check_early_expiry(self, source: Source, load: ServerLoad, clock_offset: float | None, saved_at: int) -> None:
+        if not load.has_ttls:
+            return
+        offsets = read_offsets(self._target.servers, self._target.context.transport)
+        primaries = [shard.primary for shard in self._target.shards if shard.slots & source.slots]
+        if clock_offset is None:
+            # No file is from the future. If it seems so, our clock is behind.
+            self._hazards += voted_clock_hazards(primaries, offsets, own=max(0.0, saved_at - time.time()))
+        else:
+            self._hazards += hazards_against(primaries, offsets, clock_offset, f"that of {source.name}")
 
     def _duplicates(self) -> Iterator[tuple[str, str]]:
         pairs: dict[tuple[str, str], _Keys] = {}

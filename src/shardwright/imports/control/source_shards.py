@@ -7,6 +7,7 @@ to a primary that the user has not named, because it may fence that server.
 from __future__ import annotations
 
 import re
+import time
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 
@@ -18,6 +19,7 @@ from shardwright.model.wire import Reply
 from shardwright.modes.cluster.observation import PeerView
 from shardwright.modes.cluster.parsing import parse_nodes
 from shardwright.ports import Clock
+from shardwright.server.load import ServerLoad
 from shardwright.server.replies import Unreadable, parse_fields, parse_settings, printable, text_of
 from shardwright.waiting import Wait
 
@@ -37,6 +39,7 @@ class SourceShard:
         run_id: changes when the server restarts.
         replicas: those that it, its cluster or its Sentinels know. They may be down.
         info: the fields of its INFO.
+        clock_offset: its clock minus that of this machine, in seconds; None if unknown.
     """
 
     primary: Seat
@@ -44,6 +47,7 @@ class SourceShard:
     run_id: str
     replicas: tuple[Seat, ...] = field(compare=False)
     info: Mapping[str, str] = field(compare=False)
+    clock_offset: float | None = field(default=None, compare=False)
 
 
 @dataclass(frozen=True, slots=True)
@@ -82,16 +86,20 @@ class SourceShards:
             PlanError: ``source-url-refused``.
         """
         listed = self.listed()
+        asked_at = time.time()
         infos = self.read_infos(shard.primary for shard in listed)
         for seat, info in infos.items():
             if info.get("role") != "master" or info.get("loading") == "1":
                 raise _unsettled(f"{seat} is named as a primary, but is a replica, or still loads its data")
         if self.is_cluster:
             self._require_agreement(listed)
-        return tuple(
-            SourceShard(s.primary, s.slots, infos[s.primary].get("run_id", ""), s.replicas, infos[s.primary])
-            for s in listed
-        )
+        shards = []
+        for shard in listed:
+            info = infos[shard.primary]
+            clock = ServerLoad.of(info).clock
+            offset = None if clock is None else clock - asked_at
+            shards.append(SourceShard(shard.primary, shard.slots, info.get("run_id", ""), shard.replicas, info, offset))
+        return tuple(shards)
 
     def settle(self, clock: Clock, waiting: Callable[[str], object]) -> tuple[SourceShard, ...]:
         """Like `find`, but wait for a failover to end. `waiting` is called with the reason."""

@@ -11,6 +11,7 @@ from dataclasses import dataclass
 
 from shardwright.engines.version import Version
 from shardwright.errors import SpecError
+from shardwright.members.replication.clocks import expires_early
 from shardwright.members.replication.observed_server import ObservedServer
 from shardwright.model.hazard_kind import HazardKind
 from shardwright.model.option_words import ENVIRONMENT
@@ -20,7 +21,7 @@ from shardwright.model.seat import Seat
 
 @dataclass(frozen=True, slots=True)
 class Candidate:
-    """A replica that could take over, and its flaws. One that restarts before the failover is expected to have none.
+    """A replica that could take over, and its flaws. See also `after_restart`.
 
     Attributes:
         seat: the replica.
@@ -28,6 +29,7 @@ class Candidate:
         failing: it can't write to its disk.
         difference: how its data differs from its primary's; empty if no difference is known.
         older: it runs an older series than its primary, so it may have missed commands that it does not know.
+        ahead: its clock is so far ahead of its primary's that keys would expire early.
     """
 
     seat: Seat
@@ -35,17 +37,25 @@ class Candidate:
     failing: bool = False
     difference: str = ""
     older: bool = False
+    ahead: bool = False
 
     @classmethod
     def of(cls, seat: Seat, view: ObservedServer, primary: ObservedServer, difference: str = "") -> Candidate:
         """Judge a replica by what it and its primary report."""
         unlinked = not view.primary_link_up or view.syncing
-        return cls(seat, unlinked, bool(view.failing), difference, is_older(view, primary))
+        return cls(
+            seat, unlinked, bool(view.failing), difference, is_older(view, primary), expires_early(view, primary)
+        )
+
+    @classmethod
+    def after_restart(cls, seat: Seat, view: ObservedServer, primary: ObservedServer) -> Candidate:
+        """Judge a replica that restarts before the failover. That is expected to cure all flaws but a wrong clock."""
+        return cls(seat, ahead=expires_early(view, primary))
 
     @property
     def flaws(self) -> tuple[bool, ...]:
         """Whether it has each flaw, the worst one first."""
-        return self.unlinked, self.failing, bool(self.difference), self.older
+        return self.unlinked, self.failing, bool(self.difference), self.older, self.ahead
 
 
 def is_older(server: ObservedServer, other: ObservedServer) -> bool:
@@ -69,7 +79,7 @@ def successor(
 def hand_over_before_kill(primary: Seat, best: Candidate | None) -> Failover | Hazard:
     """The failover from a primary that is about to be killed, or the hazard of killing it without one.
 
-    An older series is no obstacle here: that replica would be elected after the kill, and have fewer writes then.
+    An older series or a wrong clock is no obstacle: that replica would be elected after the kill, with fewer writes.
     """
     if best is None or best.unlinked or best.failing:
         return stranded(primary)

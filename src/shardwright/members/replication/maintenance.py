@@ -13,6 +13,7 @@ from dataclasses import dataclass, replace
 from shardwright.engines.snapshot_formats import readers_of_engine, reads_from
 from shardwright.engines.version import Version
 from shardwright.errors import PlanError
+from shardwright.members.replication.clocks import clock_hazards, expires_early
 from shardwright.members.replication.downtime import hazards_without_successor
 from shardwright.members.replication.hand_over import Candidate, successor
 from shardwright.members.replication.observed_server import ObservedServer
@@ -154,10 +155,19 @@ def _only_older(group: Group, host: str) -> PlanError:
 
 
 def safe_successors(group: Group) -> list[Seat]:
-    """The replicas that may take over for the sake of balance: none older than the primary, or newer than another."""
+    """The replicas that may take over for the sake of balance.
+
+    None is older than the primary, or newer than another member. On none would keys expire early.
+    """
     oldest = min(member.version.series for member in group.members)
     current = [member for member in group.replicas if member.version >= group.primary.version]
-    return [member.seat for member in current if member.version.series == oldest]
+    on_time = [member for member in current if not expires_early(member.view, group.primary.view)]
+    return [member.seat for member in on_time if member.version.series == oldest]
+
+
+def handover_hazards(groups: Sequence[Group], steps: Sequence[Failover]) -> list[Hazard]:
+    """The hazards of those failovers that go to a replica whose clock is ahead."""
+    return clock_hazards(steps, {seat: view for group in groups for seat, view in group.views.items()})
 
 
 def after(groups: Sequence[Group], steps: Sequence[Failover]) -> list[Group]:

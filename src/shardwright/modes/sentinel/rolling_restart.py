@@ -9,6 +9,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
 
+from shardwright.members.replication.clocks import expires_early
 from shardwright.members.replication.downtime import hazards_without_successor, write_pause_hazard
 from shardwright.members.replication.older_replicas import newer_members
 from shardwright.members.replication.resync import resync
@@ -62,6 +63,8 @@ def rolling_restart(topology: Topology, state: State, primary: Seat) -> tuple[tu
     if asked is None and not leading.in_primary_zone and primary_zone(topology):
         newer = newer_members(topology.nodes, state.servers, state.upgraded)
         heirs = [seat for seat in in_primary_zone(topology.nodes) if seat not in newer]
+        # The zone is not worth keys that expire early.
+        heirs = [seat for seat in heirs if not expires_early(state.servers[seat], state.servers[leading])]
         if heirs and state.stranded.keys() <= state.upgraded:
             asked = next_primary(topology, state, leading, todo, among=heirs)
     if asked is not None and asked != leading:

@@ -9,11 +9,12 @@ from __future__ import annotations
 import math
 from collections.abc import Collection
 
+from shardwright.members.replication.clocks import with_clock_hazards
 from shardwright.members.replication.hand_over import Candidate, successor
 from shardwright.members.replication.older_replicas import engine_ranks
-from shardwright.model.plan import Configure, Failover, Phase, Until
+from shardwright.model.plan import Configure, Failover, Phase, Plan, Until
 from shardwright.model.seat import Seat
-from shardwright.model.sentinel_steps import EndFailover
+from shardwright.model.sentinel_steps import EndFailover, Monitor
 from shardwright.modes.sentinel.state import State
 from shardwright.modes.sentinel.topology import PRIORITY, Topology
 from shardwright.server.temporary_settings import PREFERRED_REPLICA
@@ -45,10 +46,10 @@ def next_primary(
     if topology.asked_primary in replicas:
         return topology.asked_primary
     preferred = [seat for seat, view in replicas.items() if view.settings.get(PRIORITY) == PREFERRED]
-    candidates = (
-        Candidate(seat) if seat in restarted else Candidate.of(seat, replicas[seat], state.servers[primary])
-        for seat in preferred or replicas
-    )
+    candidates = []
+    for seat in preferred or replicas:
+        judge = Candidate.after_restart if seat in restarted else Candidate.of
+        candidates.append(judge(seat, replicas[seat], state.servers[primary]))
     best = successor(candidates, engine_ranks(primary, topology.nodes, state.servers, state.upgraded))
     assert best is not None, "Sentinels watch at least one replica"
     return best.seat
@@ -74,6 +75,12 @@ def switchover_phases(topology: Topology, state: State, primary: Seat, heir: Sea
         Phase("fail over", (Failover(heir, primary),), Until.FAILED_OVER, _limit(topology)),
         Phase("settle", (Configure(heir, PRIORITY, usual),), Until.CONFIGURED, SETTLE_LIMIT),
     )
+
+
+def with_early_expiry(plan: Plan, state: State) -> Plan:
+    """See `with_clock_hazards`. While Sentinels have lost the primary, that question waits until they watch it again."""
+    is_repair = state.primary is None and any(isinstance(step, Monitor) for step in plan.steps)
+    return plan if is_repair else with_clock_hazards(plan, state.servers)
 
 
 def cleanup_phase(state: State, primary: Seat) -> Phase:

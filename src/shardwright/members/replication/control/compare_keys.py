@@ -9,7 +9,7 @@ equal reads of the primary would not be enough: a lock is set and deleted again 
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 
 from shardwright.members.replication.control.batch_digests import (
@@ -221,7 +221,7 @@ class KeyComparison:
 
     def _confirm_summary(self, key: bytes) -> str:
         """How the key differs; empty if it does not, or if that can't be known."""
-        lines = self._confirm(key, summaries([key]))
+        lines = self._confirm(key, summaries([key]), is_excused=self._has_expired_on_one)
         if lines is None:
             return ""
         lines = aligned(*lines)
@@ -229,8 +229,6 @@ class KeyComparison:
             return ""
         original, copy = map(KeySummary.of, lines)
         if "none" in (original.kind, copy.kind):
-            if 0 <= max(original.expires, copy.expires) <= self._latest_time():
-                return ""  # it has expired by the clock of only one server
             return "is missing" if copy.kind == "none" else "is only on the replica"
         if original.kind != copy.kind:
             return f"is a {copy.kind}, not a {original.kind}"
@@ -282,12 +280,22 @@ class KeyComparison:
             command = piece(key, summary.kind, *selection)
             yield command, *self._on_both(command)
 
-    def _confirm(self, key: bytes, command: Command) -> tuple[bytes, bytes] | None:
-        """The replies of primary and replica, if they differ twice while nobody writes the key."""
-        if self._unequal_replies(key, command) is None:
+    def _confirm(
+        self, key: bytes, command: Command, is_excused: Callable[[bytes, bytes], bool] = lambda *_: False
+    ) -> tuple[bytes, bytes] | None:
+        """The replies of primary and replica, if they differ twice, without an excuse, while nobody writes the key."""
+        replies = self._unequal_replies(key, command)
+        if replies is None or is_excused(*replies):
             return None
         self.clock.sleep(SECOND_LOOK)  # a fixed hold: a difference counts only if it lasts
-        return self._unequal_replies(key, command)
+        replies = self._unequal_replies(key, command)
+        return None if replies is None or is_excused(*replies) else replies
+
+    def _has_expired_on_one(self, *summary_lines: bytes) -> bool:
+        """Whether a key has expired by the clock of only one server. If one is far ahead, that is true of most keys."""
+        original, copy = map(KeySummary.of, aligned(*summary_lines))
+        is_missing = "none" in (original.kind, copy.kind)
+        return is_missing and 0 <= max(original.expires, copy.expires) <= self._latest_time()
 
     def _unequal_replies(self, key: bytes, command: Command) -> tuple[bytes, bytes] | None:
         (watching,) = self._on(self.primary, ("WATCH", key))
@@ -359,15 +367,14 @@ class KeyComparison:
             raise ComparisonError("the run has ended")
         names_key = any(command[0] in _NAMING_KEYS for commands in requests.values() for command in commands)
         before = BEFORE[:1] if names_key else BEFORE
-        after = AFTER if self._database else AFTER[1:]
         if self._database:
             before = (*before, ("SELECT", self._database))
-        batches = {seat: (*before, *commands, *after) for seat, commands in requests.items()}
+        batches = {seat: (*before, *commands, *AFTER) for seat, commands in requests.items()}
         replies = {}
         for seat, answer in self.transport.ask(batches, timeout=self.timeout).items():
             if isinstance(answer, Silence):
                 raise ComparisonError(f"{seat}: {answer.detail}")
-            selected, *replies[seat] = answer[len(before) - 1 : -len(after)]
+            selected, *replies[seat] = answer[len(before) - 1 : -len(AFTER)]
             if self._database and isinstance(selected, ReplyError):
                 raise ComparisonError(f"{seat}: database {self._database}: {selected.message}")
         return dict(replies)

@@ -9,11 +9,13 @@ from __future__ import annotations
 import secrets
 from collections.abc import Iterable, Iterator, Mapping
 
+from shardwright.members.replication.clocks import seconds_ahead
 from shardwright.model.option_words import ENVIRONMENT
 from shardwright.model.report import Finding, Severity
 from shardwright.model.seat import Seat
 from shardwright.model.slots import SlotSet, slot_of
 from shardwright.model.wire import Silence
+from shardwright.model.wording import duration
 from shardwright.modes.cluster.observation import Role
 from shardwright.modes.cluster.shard_copies import primary_of
 from shardwright.modes.cluster.state import ClusterState, NodeState
@@ -30,6 +32,8 @@ LIMIT = 5.0
 TIMEOUT = 5.0
 SIZE = 16_384
 """Bytes of a canary. It is larger than any packet, because some broken networks drop only large packets."""
+READ_FROM_REPLICA: tuple[Command, ...] = (("SELECT", 0), ("READONLY",))
+"""In a server's statistics, the SELECT tells our READONLY from that of an application. See `Usage.readonly_calls`."""
 
 
 def key_for_slots(slots: SlotSet, prefix: str = PREFIX) -> str:
@@ -53,8 +57,13 @@ def check_canaries(topology: Topology, state: ClusterState, transport: Transport
     value = secrets.token_hex(SIZE // 2)
     shards = {shard: node for shard in topology.shards if (node := primary_of(shard, state)) is not None}
     keys = {shard.name: key_for_slots(node.slots) for shard, node in shards.items()}
+    # A replica hides the keys that have expired by its own clock.
+    leads = {
+        seat: seconds_ahead(state.nodes[seat].view, shards[shard].view) for shard, seat in _replicas(shards, state)
+    }
+    ttl = TTL + int(max(leads.values(), default=0))
     written = transport.ask(
-        {node.seat: [("SET", keys[shard.name], value, "EX", TTL)] for shard, node in shards.items()},
+        {node.seat: [("SET", keys[shard.name], value, "EX", ttl)] for shard, node in shards.items()},
         timeout=TIMEOUT,
     )
     refused = {shard.name: why for shard, node in shards.items() if (why := _refusal(written[node.seat]))}
@@ -65,15 +74,24 @@ def check_canaries(topology: Topology, state: ClusterState, transport: Transport
     left = {shard.name for shard, node in good.items() if isinstance(removed[node.seat], Silence)}
     # On a full disk, a server accepts one write, and refuses all after it.
     refused |= {s.name: why for s, node in good.items() if s.name not in left and (why := _refusal(removed[node.seat]))}
-    problems = [*_problems(refused, missing, left)]
+    problems = [*_problems(refused, missing, left, ttl)]
+    warnings = [_fast_clock(seat, lead) for seat, lead in leads.items() if lead]
     if problems or len(shards) < len(topology.shards):
-        return tuple(problems)
+        return (*problems, *warnings)
     asked = sum(1 for _ in _replicas(shards, state))
     message = f"a key was written in each of {len(shards)} shards, read back from {asked} replicas, and removed"
-    return (Finding("canary-read-back", Severity.OK, topology.name, message),)
+    return (Finding("canary-read-back", Severity.OK, topology.name, message), *warnings)
 
 
-def _problems(refused: Mapping[str, str], missing: Mapping[Seat, str], left: set[str]) -> Iterator[Finding]:
+def _fast_clock(seat: Seat, lead: float) -> Finding:
+    message = (
+        f"the clock of {seat} is {duration(lead)} ahead of its primary's. Its readers miss the keys with less time to "
+        "live, and a failover to it would delete them"
+    )
+    return Finding("clock-skew", Severity.WARNING, str(seat), message, "let chrony or systemd-timesyncd set the clocks")
+
+
+def _problems(refused: Mapping[str, str], missing: Mapping[Seat, str], left: set[str], ttl: int) -> Iterator[Finding]:
     for name, why in refused.items():
         message = f"{name} refuses writes: {why}"
         hint = f"fix what the server reports; then: shardwright verify {ENVIRONMENT}"
@@ -84,7 +102,7 @@ def _problems(refused: Mapping[str, str], missing: Mapping[Seat, str], left: set
             "canary-not-replicated", Severity.ERROR, str(seat), message, "look at the replica's link and load"
         )
     for name in sorted(left):
-        message = f"the test key of {name} could not be deleted; it expires after {TTL} s"
+        message = f"the test key of {name} could not be deleted; it expires after {ttl} s"
         yield Finding("canary-left", Severity.WARNING, name, message)
 
 
@@ -101,7 +119,7 @@ def _await_replicas(
     if not pending:
         return {}
     for _ in Wait(clock, LIMIT, 0.05):
-        answers = transport.ask({seat: [("READONLY",), get] for seat, get in pending.items()}, timeout=TIMEOUT)
+        answers = transport.ask({seat: [*READ_FROM_REPLICA, get] for seat, get in pending.items()}, timeout=TIMEOUT)
         missing = {seat: why for seat, answer in answers.items() if (why := _unread(answer, value))}
         if not missing:
             break
@@ -126,7 +144,7 @@ def _refusal(answer: Answer) -> str:
 def _unread(answer: Answer, value: str) -> str:
     if isinstance(answer, Silence):
         return f"{answer.reason}: {answer.detail}"
-    reply = answer[1]
+    reply = answer[-1]
     if isinstance(reply, ReplyError):
         return reply.message
     return "" if reply == value.encode() else "the key is not there" if reply is None else "another value"

@@ -13,6 +13,7 @@ from shardwright.engines.product import Capability
 from shardwright.errors import ApplyError, ShardwrightError
 from shardwright.interrupts import postponed
 from shardwright.members.applied_phases import PhaseRecord
+from shardwright.members.replication.clocks import with_clock_hazards
 from shardwright.members.replication.control.blocked_servers import DROPPING_LIMIT, only_dropping
 from shardwright.members.replication.control.compare_replicas import (
     ReplicaComparison,
@@ -186,6 +187,7 @@ def _phases(outcome: Outcome, made: Plan, known: RestartNeeds, context: RunConte
     keys_counted = False
     shards = {seat: shard.name for shard in topology.shards for seat in shard.members}
     for _ in range(rounds):
+        made = with_clock_hazards(made, outcome.state.views)
         require_consent(made, context.allowed)
         context.keys.allow(made.hazards)
         if made.empty:

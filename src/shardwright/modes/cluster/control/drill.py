@@ -14,6 +14,7 @@ from shardwright.errors import ShardwrightError
 from shardwright.members.drills.control.write_accounting import Client, Writer
 from shardwright.members.drills.control.writers import PREFIX, STEP_TRIPS, break_and_repair, read_back
 from shardwright.members.drills.findings import drill_findings, require_healthy
+from shardwright.members.replication.clocks import refuse_drill_with_skew
 from shardwright.members.replication.control.await_saved import await_saved, await_saved_for_proof
 from shardwright.members.replication.older_replicas import refuse_stranding_drill
 from shardwright.members.run_context import RunContext
@@ -97,6 +98,7 @@ def _drill_and_verify(
     for shard in fitted.shards:
         views = {seat: state.nodes[seat].view for seat in shard.members}
         refuse_stranding_drill(target.nodes, leading[shard.name], views)
+        refuse_drill_with_skew(target.nodes, leading[shard.name], views)
     outcome = _run(fitted, state, context, order, target)
     fitted, state = read_fitted_state(topology, context.transport)
     if await_saved_for_proof(state.views, context):

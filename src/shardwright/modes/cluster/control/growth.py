@@ -9,6 +9,7 @@ from __future__ import annotations
 from collections.abc import Collection
 from dataclasses import replace
 
+from shardwright.members.replication.clocks import expected_load, with_clock_hazards
 from shardwright.members.replication.control.copy_buffers import with_buffer_hazards
 from shardwright.members.run_context import RunContext
 from shardwright.model.plan import Plan
@@ -44,7 +45,8 @@ def growth_plan(topology: Topology, context: RunContext, new: Collection[str]) -
     views, silences = {**state.views, **state.resting}, {}
     for seat, silence in {**state.silences, **state.absent}.items():
         if seat.name in new:
-            views[seat] = _new_view(seat, example, topology)
+            load = expected_load(seat, state.views, context.host_clocks)
+            views[seat] = _new_view(seat, example, topology, load)
         else:
             silences[seat] = silence
     observation = Observation(views, silences)
@@ -52,7 +54,7 @@ def growth_plan(topology: Topology, context: RunContext, new: Collection[str]) -
     state = merge_views(observation, topology.spares)
 
     growth = plan(topology, needs.add(topology, state) if context.restarts else state)
-    growth = with_move_hazards(growth, topology, state, context)
+    growth = with_move_hazards(with_clock_hazards(growth, state.views), topology, state, context)
     return with_buffer_hazards(growth, state.views, state.data_of, topology.settings, context)
 
 
@@ -77,8 +79,8 @@ def _state_without_losses(topology: Topology, context: RunContext, new: Collecti
     return state
 
 
-def _new_view(seat: Seat, example: NodeView, topology: Topology) -> NodeView:
+def _new_view(seat: Seat, example: NodeView, topology: Topology, load: ServerLoad) -> NodeView:
     """What a new server will report. It has the engine of `example`, and no process yet."""
     view = view_after_reset(replace(example, seat=seat, address=seat.name, libraries=0, functions={}))
     settings = {**example.settings, **settings_on(topology, seat.host)}
-    return replace(view, settings=settings, memory_used=0, load=ServerLoad(), offset=0, run_id="", pid=0)
+    return replace(view, settings=settings, memory_used=0, load=load, offset=0, run_id="", pid=0)

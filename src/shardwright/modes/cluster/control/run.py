@@ -9,6 +9,7 @@ from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass, replace
 
 from shardwright.errors import ShardwrightError
+from shardwright.members.replication.clocks import with_clock_hazards
 from shardwright.members.replication.control.await_saved import await_saved_for_proof
 from shardwright.members.replication.control.compare_replicas import (
     differing_replicas,
@@ -28,7 +29,7 @@ from shardwright.model.report import Finding, Severity
 from shardwright.model.saved_plan import SavedPlan
 from shardwright.modes.cluster.control.converge import Outcome, await_views, converge, spread_primaries
 from shardwright.modes.cluster.control.migration.move_hazards import with_move_hazards
-from shardwright.modes.cluster.control.migration.time_series import refresh_time_series
+from shardwright.modes.cluster.control.migration.time_series import refresh_time_series, with_refreshes
 from shardwright.modes.cluster.control.observation.hidden_keys import refuse_restart_with_hidden_keys
 from shardwright.modes.cluster.control.observation.observe import read_fitted_state, read_state, refit
 from shardwright.modes.cluster.control.observation.price_plan import price_plan
@@ -116,7 +117,8 @@ def _foreseen(
     phases = (*before, *context.encryption_phases(seats), *made.phases, *after)
     made = with_move_hazards(made, topology, state, replace(context, transport=transport))
     made = with_buffer_hazards(made, state.views, state.data_of, fitted.settings, replace(context, transport=transport))
-    made = replace(made, phases=phases, hazards=(*hazards, *made.hazards))
+    made = with_clock_hazards(made, state.views)
+    made = replace(made, phases=with_refreshes(phases, fitted, state), hazards=(*hazards, *made.hazards))
     round_trip = 0.0 if made.empty else distance(state.nodes, transport, context.clock)
     cost = with_wave_advice(price_plan(made, state, transport, round_trip), own_plan, fitted, expected)
     return PlanPreview(made, cost, basis_of)

@@ -18,6 +18,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 
+from shardwright.members.replication.clocks import expires_early
 from shardwright.members.replication.older_replicas import newer_members
 from shardwright.members.replication.zones import in_primary_zone
 from shardwright.model.plan import Failover, Phase, Until
@@ -41,7 +42,9 @@ def failover_phases(topology: Topology, state: ClusterState, rolled: RollingRest
         primary = leading[shard.name]
         ready = shard.members if rolled.phases else _ready_replicas(shard, state, primary)
         newer = newer_members(shard.members, views, upgraded)
-        able[shard.name] = [seat for seat in ready if seat != primary and seat not in newer]
+        # A better spread is not worth keys that expire early.
+        on_time = [seat for seat in ready if not expires_early(views[seat], views[primary])]
+        able[shard.name] = [seat for seat in on_time if seat != primary and seat not in newer]
     steps, leading = [], dict(leading)
     for choose in (even_failovers,) if topology.even_primaries else (_failovers_into_zone, failovers_for_majority):
         for name, node in choose(topology, leading, able):

@@ -127,14 +127,13 @@ def _lags(node: NodeState) -> bool:
 
 
 def _rolling_shard(shard: Shard, primary: Seat, state: ClusterState, outdated: Collection[Seat]) -> RollingShard:
-    """Outdated replicas restart before the failover, so their present flaws do not count."""
-    primary_view = state.nodes[primary].view
-    candidates = (
-        Candidate(seat) if seat in outdated else Candidate.of(seat, state.nodes[seat].view, primary_view)
-        for seat in shard.members
-        if seat != primary
-    )
+    """Outdated replicas restart before the failover, so most of their present flaws do not count."""
     views = {seat: state.nodes[seat].view for seat in shard.members}
+    candidates = []
+    for seat in shard.members:
+        if seat != primary:
+            judge = Candidate.after_restart if seat in outdated else Candidate.of
+            candidates.append(judge(seat, views[seat], views[primary]))
     best = successor(candidates, engine_ranks(primary, shard.members, views, state.upgraded))
     return RollingShard(shard.members, primary, best.seat if best is not None else None)
 

@@ -48,6 +48,7 @@ from shardwright.modes.sentinel.state import (
     unreleased,
     unsettled,
 )
+from shardwright.modes.sentinel.switchover import with_early_expiry
 from shardwright.modes.sentinel.topology import Topology
 from shardwright.waiting import STALL_LIMIT, Wait
 
@@ -113,6 +114,7 @@ def converge(topology: Topology, context: RunContext, saved_plan: SavedPlan | No
     refuse_restart_without_modules(topology, first.phases, state.servers, context.transport)
     runner, rounds = PhaseRunner(topology, context, consented), ROUNDS + len(first.phases)
     for turn in count(1):
+        made = with_early_expiry(made, state)
         require_consent(made, context.allowed)
         context.keys.allow(made.hazards)
         if made.empty:

@@ -20,6 +20,7 @@ from shardwright.members.drills.control.writers import (
     read_back,
 )
 from shardwright.members.drills.findings import drill_findings, require_healthy
+from shardwright.members.replication.clocks import refuse_drill_with_skew
 from shardwright.members.replication.control.await_saved import await_saved_for_proof
 from shardwright.members.replication.control.distance import distance
 from shardwright.members.replication.older_replicas import refuse_stranding_drill
@@ -50,6 +51,7 @@ def drill(topology: Topology, context: RunContext, order: DrillOrder, prove: Pro
     require_healthy(prove(state, ()).findings)
     target = choose(order.kind, order.name, topology, state)
     refuse_stranding_drill(target.nodes, target.nodes[0], state.servers)
+    refuse_drill_with_skew(target.nodes, target.nodes[0], state.servers)
     try:
         outcome = _run(topology, context, order, target)
         back = converge(replace(topology, asked_primary=target.nodes[0]), replace(context, supervisor=None))

@@ -8,6 +8,7 @@ from __future__ import annotations
 from collections.abc import Collection
 from dataclasses import replace
 
+from shardwright.members.replication.clocks import expected_load
 from shardwright.members.replication.control.copy_buffers import with_buffer_hazards
 from shardwright.members.run_context import RunContext
 from shardwright.model.plan import Plan
@@ -18,6 +19,7 @@ from shardwright.modes.sentinel.control.observe import observe
 from shardwright.modes.sentinel.control.read_restart_needs import restart_needs
 from shardwright.modes.sentinel.plan import plan
 from shardwright.modes.sentinel.state import SentinelView, ServerView, State
+from shardwright.modes.sentinel.switchover import with_early_expiry
 from shardwright.modes.sentinel.topology import Topology
 from shardwright.waiting import Wait
 
@@ -40,10 +42,12 @@ def growth_plan(topology: Topology, context: RunContext, new: Collection[str]) -
         if seat.name not in new:
             silences[seat] = silence
         elif seat in topology.all_servers:
-            servers[seat] = _new_view(seat, example, topology)
+            load = expected_load(seat, state.servers, context.host_clocks)
+            servers[seat] = replace(_new_view(seat, example, topology), load=load)
         else:
             sentinels[seat] = SentinelView(tilt=False, names=frozenset(), watch=None)
-    growth = plan(topology, replace(state, servers=servers, sentinels=sentinels, silences=silences))
+    state = replace(state, servers=servers, sentinels=sentinels, silences=silences)
+    growth = with_early_expiry(plan(topology, state), state)
     return with_buffer_hazards(growth, servers, lambda _: topology.name, topology.settings, context)
 
 

@@ -48,6 +48,7 @@ from shardwright.modes.sentinel.prices import price
 from shardwright.modes.sentinel.sentinel_users import sent_login
 from shardwright.modes.sentinel.standalone import refuse_watched
 from shardwright.modes.sentinel.state import State, incomplete
+from shardwright.modes.sentinel.switchover import with_early_expiry
 from shardwright.modes.sentinel.topology import Topology
 from shardwright.modes.sentinel.vanished_servers import vanished_hazards
 from shardwright.modes.sentinel.verify import verify
@@ -107,7 +108,7 @@ def preview_plan(topology: Topology, context: RunContext) -> PlanPreview:
         state = known.add(topology, state) if context.restarts else state
     restarts, expected = rejected_sentinels.forecast(topology, state, context)
     expected = replace(expected, differing=differing_replicas(state.links, context, deep=context.deep))
-    made = plan(topology, with_clients(topology, expected, context.transport))
+    made = with_early_expiry(plan(topology, with_clients(topology, expected, context.transport)), state)
     made = with_buffer_hazards(made, state.servers, lambda _: topology.name, topology.settings, context)
     phases = (*logins.before, *context.encryption_phases(topology.nodes), *restarts, *made.phases, *logins.after)
     made = Plan(phases, (*logins.hazards, *made.hazards), digest(facts))

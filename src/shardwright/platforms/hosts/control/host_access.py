@@ -100,6 +100,12 @@ class HostInspection:
         return (self.blueprint, self.state) if self.blueprint is not None and self.state is not None else None
 
     @property
+    def least_clock_offset(self) -> float:
+        """Seconds by which the host's clock is at least ahead of ours. A slow answer only lowers that."""
+        offset, error = self.clock
+        return offset - error
+
+    @property
     def blueprint_and_state(self) -> tuple[Blueprint, HostState]:
         """The host's blueprint and state. Only for a host that was inspected."""
         seen = self.seen
