@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+from collections.abc import Callable
 from contextlib import nullcontext
 from dataclasses import replace
 from types import SimpleNamespace
@@ -18,6 +19,7 @@ from shardwright.model.reboot import BootState, Note, Turn
 from shardwright.model.seat import Seat
 from shardwright.model.start_state import StartState
 from shardwright.modes.cluster.control.maintenance import ClusterMaintenance
+from shardwright.modes.cluster.control.observation import observe
 from shardwright.modes.cluster.topology import Topology
 
 
@@ -54,6 +56,36 @@ def test_the_next_host_waits_until_the_copies_of_the_last_are_on_disk() -> None:
     scene.run()
     assert all(server.rewriting_until <= server.clock.now() for server in scene.cluster.servers)
     scene.judged()
+
+
+def with_fast_clocks(monkeypatch: pytest.MonkeyPatch, is_fast: Callable[[str], bool]) -> None:
+    """All servers report keys with a TTL. Those on some hosts report a time ten minutes ahead."""
+    parse_view = observe.parse_view
+
+    def parse(seat: Seat, *rest: object) -> object:
+        view = parse_view(seat, *rest)
+        return replace(view, load=replace(view.load, expiring=1, clock=1600.0 if is_fast(seat.host) else 1000.0))
+
+    monkeypatch.setattr(observe, "parse_view", parse)
+
+
+def test_no_primary_moves_to_a_fast_clock_if_another_replica_can_lead(monkeypatch: pytest.MonkeyPatch) -> None:
+    scene = Scene(shared_hosts(2))
+    with_fast_clocks(monkeypatch, lambda host: host == "host-2")
+    scene.run()
+    assert scene.counts() == {(1, 1)}
+    assert scene.failovers
+    assert not [step for step in scene.failovers if " to host-2" in step]
+
+
+@pytest.mark.parametrize("boots", [0, 1], ids=["from the start", "after its reboot"])
+def test_a_reboot_asks_if_only_a_fast_clock_can_lead(monkeypatch: pytest.MonkeyPatch, boots: int) -> None:
+    scene = Scene(shared_hosts(1))
+    with_fast_clocks(monkeypatch, lambda host: host == "host-1" and scene.hosts[host].boots >= boots)
+    with pytest.raises(PlanError, match="evicts-keys: host-1"):
+        scene.run()
+    assert scene.hosts["host-1"].boots == boots
+    assert not [step for step in scene.failovers if " to host-1" in step]
 
 
 def test_a_preview_lists_each_step_of_a_host_and_touches_none() -> None:
