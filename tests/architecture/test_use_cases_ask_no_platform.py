@@ -30,7 +30,7 @@ ALLOWED = {
 }
 """The files that ask, each with its reason."""
 ABILITIES = {
-    HostSite: {site.KeepsLook, site.StartsServers, site.SwitchesBus},
+    HostSite: {site.KeepsDisks, site.KeepsLook, site.StartsServers, site.SwitchesBus},
     PodSite: {site.AssignsVolumes, site.ExposesServers, site.Heals},
 }
 

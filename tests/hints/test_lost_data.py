@@ -78,7 +78,7 @@ def test_a_restore_of_lost_shards_when_none_is_left(lost: Local) -> None:
 def test_a_restore_without_a_password(lost: Local) -> None:
     lost.write(lost.spec().replace("security:", "# security:"))
     restore = advised("restore-needs-password", prints(RESTORE, lost), "shardwright")
-    succeeds(DEPLOY, lost)
+    succeeds(f"{DEPLOY} --allow starts-empty", lost)
     succeeds(restore.replace("FOLDER", "sets"), lost)
     assert has_all_keys(lost, None)
 

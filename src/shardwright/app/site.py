@@ -157,6 +157,14 @@ class StartsServers(Protocol):
 
 
 @runtime_checkable
+class KeepsDisks(Protocol):
+    """A site whose disks can be read before any server starts on them. It answers as of the last look or inspection."""
+
+    def is_configured(self) -> bool:
+        """Whether any server has its configuration. Its data may outlast that: a removal, or a reinstall."""
+
+
+@runtime_checkable
 class SwitchesBus(Protocol):
     """A site that finishes a change of the cluster bus by itself, also if this run ends."""
 

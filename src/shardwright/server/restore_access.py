@@ -54,7 +54,7 @@ def _password(security: Security, cluster: str) -> Secret:
         text = "the cluster has no password, so clients could read and write while the backup is restored"
         hint = choices(
             "add security.password to cluster.yml",
-            "deploy, keep clients out yourself, and run: "
+            "deploy with the consent starts-empty, keep clients out yourself, and run: "
             f"shardwright restore {ENVIRONMENT} --from FOLDER --allow serves-partial-data",
         )
         raise PlanError("restore-needs-password", text, hint=hint)

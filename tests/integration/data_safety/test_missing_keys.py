@@ -190,7 +190,7 @@ def test_an_empty_deploy_on_reinstalled_hosts_names_the_backup(local: Local) -> 
     full = backed_up(local)
     local.end()
     shutil.rmtree(local.base)
-    first = succeeds(DEPLOY, local)
+    first = succeeds(f"{DEPLOY} --allow starts-empty", local)
     assert "an earlier deploy or backup found 300" in flat(first)
     assert "backed up 0 keys" in succeeds(BACK_UP, local)
     restore = advised("keys-missing", succeeds(DEPLOY, local), "shardwright restore")

@@ -2,11 +2,14 @@
 
 A backup notes its place beside the reports. The hosts can't keep that note, because a reinstall deletes it. Two
 environments may have clusters of the same name, so the note names the environment, too.
+
+A removal that deletes the data leaves nothing on the hosts. So it notes its time here, until the next deploy is proved.
 """
 
 from __future__ import annotations
 
 import json
+from contextlib import suppress
 from pathlib import Path
 
 from shardwright.app.environment import Environment
@@ -27,19 +30,25 @@ def note_place(environment: Environment, reports: Path, place: Place) -> None:
     """
     if isinstance(place, Remote) and place.masked != place.address:
         return
-    path = _note(environment, reports)
-    places = _read(path)
-    text = str(place.absolute() if isinstance(place, Path) else place)
-    if places.get(_key(environment)) != text:
-        make_reports_directory(reports)
-        write_atomically(path, json.dumps({"format": FORMAT, "places": places | {_key(environment): text}}) + "\n")
+    _write(environment, reports, "places", str(place.absolute() if isinstance(place, Path) else place))
+
+
+def note_deletion(environment: Environment, reports: Path, time: str) -> None:
+    """Note when the user has deleted the data on purpose, as ISO 8601 in UTC. An empty `time` ends that note."""
+    with suppress(OSError):  # the run's report can't be written either, and says so
+        _write(environment, reports, "deleted", time)
+
+
+def was_deleted(environment: Environment, reports: Path, made: str) -> bool:
+    """Whether the user has deleted the data on purpose since a backup was `made`."""
+    return made <= _read(_note(environment, reports), "deleted").get(_key(environment), "")
 
 
 def known_places(environment: Environment, reports: Path) -> tuple[Place, ...]:
     """The places that may have backups of this environment."""
     schedule = environment.spec.backup
     found = [schedule.place] if schedule is not None else []
-    noted = _read(_note(environment, reports))
+    noted = _read(_note(environment, reports), "places")
     texts = [noted[_key(environment)]] if _key(environment) in noted else []
     if not texts and environment.place == UNSAVED and len(noted) == 1:  # the command line had this spec as a file
         texts = [*noted.values()]
@@ -59,10 +68,23 @@ def _note(environment: Environment, reports: Path) -> Path:
     return reports / f".{environment.spec.name}.backups.json"
 
 
-def _read(path: Path) -> dict[str, str]:
-    """The places by environment; empty if the note is missing, damaged, or has another format."""
+def _write(environment: Environment, reports: Path, field: str, text: str) -> None:
+    path, key = _note(environment, reports), _key(environment)
+    fields = {name: _read(path, name) for name in ("places", "deleted")}
+    if fields[field].pop(key, "") == text:
+        return
+    if text:
+        fields[field][key] = text
+    make_reports_directory(reports)
+    if not fields["deleted"]:
+        del fields["deleted"]
+    write_atomically(path, json.dumps({"format": FORMAT, **fields}) + "\n")
+
+
+def _read(path: Path, field: str) -> dict[str, str]:
+    """The texts of one field by environment; empty if the note is missing, damaged, or has another format."""
     try:
         fields = json.loads(path.read_text(encoding="utf-8"))
-        return {name: str(text) for name, text in fields["places"].items()} if fields["format"] == FORMAT else {}
+        return {name: str(text) for name, text in fields[field].items()} if fields["format"] == FORMAT else {}
     except (OSError, ValueError, TypeError, KeyError, AttributeError):
         return {}

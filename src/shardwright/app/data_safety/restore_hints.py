@@ -13,7 +13,7 @@ from shardwright.app.session import Session
 from shardwright.errors import ShardwrightError, choices
 from shardwright.model.consent import ConsentError
 from shardwright.model.hazard_kind import HazardKind
-from shardwright.model.option_words import ENVIRONMENT
+from shardwright.model.option_words import DEPLOY_LINE, ENVIRONMENT
 from shardwright.model.slots import ALL_SLOTS, SlotSet
 from shardwright.model.wording import count
 from shardwright.platforms.platform import Platform
@@ -66,6 +66,13 @@ class RestoreHints:
         allow = ",".join(sorted({HazardKind.LOSES_SHARD, *consents, *self.allowed}))
         command = f"shardwright restore {ENVIRONMENT} --from {source} --into lost-shards --allow={allow}"
         return f"{_offer(backup, slots)}:  {command}"
+
+    def for_rebuild(self, first: str = "") -> str:
+        """How to rebuild a deployment in which no server has data. `first` is a command that has to come before."""
+        backup = self.backup(ALL_SLOTS)
+        command = f"{DEPLOY_LINE} --data from_backup={backup.source if backup else 'DIRECTORY'}"
+        commands = [first, command] if first else [command]
+        return f"{_offer(backup, ALL_SLOTS)}:  {'  and then  '.join(commands)}"
 
     def for_all_damaged(self) -> str:
         """How to rebuild a deployment in which no server can load its files."""

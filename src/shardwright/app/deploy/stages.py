@@ -12,6 +12,7 @@ from dataclasses import dataclass, replace
 from functools import cache, cached_property, partial
 
 from shardwright.app.announce_upgrade import announce_upgrade
+from shardwright.app.data_safety.empty_start import refuse_empty_start
 from shardwright.app.data_safety.recovery import RecoveryRun, Rescued
 from shardwright.app.data_safety.restore_hints import hints_of
 from shardwright.app.data_safety.saved_data import save_moved_data
@@ -154,6 +155,7 @@ class Deploy:
     def _installing_stages(self) -> tuple[_Stage, ...]:
         return (
             _Stage(self.inspect, self._preview_inspection),
+            _Stage.check(self.check_empty_start),
             _Stage.check(self.check_saved_plan),
             _Stage.check(self.announce_upgrade),
             _Stage(self.replace_lost_members, self._preview_lost_members),
@@ -250,6 +252,11 @@ class Deploy:
     def survey(self) -> None:
         """If a server is down, find the newest copy of each shard. Refuse to go on if the user has to decide."""
         self.recovery.decide()
+
+    def check_empty_start(self) -> None:
+        """Refuse to start a shard without the keys that it is known to have had."""
+        if not self.restores and not self.only_servers:
+            refuse_empty_start(self.session, self.recoveries)
 
     def check_saved_plan(self) -> None:
         """Refuse a reviewed plan that no longer fits the servers."""

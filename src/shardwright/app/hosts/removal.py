@@ -6,6 +6,8 @@ from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 from functools import partial
 
+from shardwright.adapters import run_metadata
+from shardwright.app.backup.known_places import note_deletion
 from shardwright.app.hosts.run_hosts import HostChange, RunHosts
 from shardwright.app.job import Job
 from shardwright.app.last_copies import hazards_of_stopping, losses_of, refuse_hidden_keys, unsaved_keys
@@ -54,6 +56,9 @@ class HostRemoval(Job[HostChange]):
     def finish(self) -> None:
         """Say what stays on each host."""
         self.hosts.on_each(_still_running)
+        if self._with_data and not self.left_out:
+            session = self.hosts.session
+            note_deletion(session.environment, session.request.reports, run_metadata.started(run_metadata.now()))
         if self._loses_keys:
             self.hosts.session.notes.append("The keys and writes that were only in memory are gone.")
         for host in self.hosts.included:

@@ -22,7 +22,7 @@ from shardwright.app.hosts.pending_settings import PendingSettings
 from shardwright.app.hosts.run_hosts import RunHosts
 from shardwright.app.job import Job
 from shardwright.app.session import NewSession
-from shardwright.app.site import KeepsLook, StartsServers, SwitchesBus
+from shardwright.app.site import KeepsDisks, KeepsLook, StartsServers, SwitchesBus
 from shardwright.errors import ObservationError, ShardwrightError, merged
 from shardwright.model.consent import missing_consent
 from shardwright.model.deploy_stage import DeployStage
@@ -148,7 +148,7 @@ def open_hosts(
         yield HostSite(environment, front_end, connections, new_session, lock=lock)
 
 
-class HostSite(RunHosts, KeepsLook, StartsServers, SwitchesBus):
+class HostSite(RunHosts, KeepsDisks, KeepsLook, StartsServers, SwitchesBus):
     """See `Site`.
 
     Attributes:
@@ -510,6 +510,13 @@ class HostSite(RunHosts, KeepsLook, StartsServers, SwitchesBus):
         unproved = self.unproved_firewalls()
         self.configure(tuple(Stage), before_start)
         self.prove_firewalls(unproved)
+
+    def is_configured(self) -> bool:
+        """See `KeepsDisks.is_configured`."""
+        for _, blueprint, state in self._observed():
+            if any(state.path(server.config).kind == "file" for server in blueprint.servers):
+                return True
+        return False
 
     def configure(
         self, stages: Collection[Stage], before_start: Callable[[], object] = tuple, *, settled: bool = False

@@ -9,6 +9,7 @@ from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass
 
 from shardwright.app.data_safety import recovery_steps
+from shardwright.app.data_safety.empty_start import refuse_empty_start
 from shardwright.app.data_safety.recovery import RecoveryRun
 from shardwright.app.data_safety.unfinished_restore import unfinished_findings
 from shardwright.app.executor import execute
@@ -79,6 +80,7 @@ class _Starting(Job[StartStep]):
 
     def plan(self) -> Plan[StartStep]:
         self.recovery.decide()
+        refuse_empty_start(self.session, self._surveyed)
         plan = self.recovery.plan
         aside: list[Phase[StartStep]] = [*recovery_steps.shown(self.session, plan.before_start)]
         if not aside and any(shard.aside for shard in self._surveyed):

@@ -13,6 +13,7 @@ from shardwright.app.backup.owner import owner_of
 from shardwright.app.data_safety.unfinished_restore import SECONDS, accepts, closed
 from shardwright.app.restore.source import is_later_backup
 from shardwright.app.session import Session
+from shardwright.app.site import KeepsDisks
 from shardwright.backups.control.set_reader import SetReader
 from shardwright.backups.restore_record import RestoreRecord, newest_record
 from shardwright.errors import PlanError, choices
@@ -43,7 +44,9 @@ def passed_over(session: Session, source: SetReader) -> Finding | None:
         ShardwrightError: ``restore-not-empty``: it was from another backup; or the hosts or pods can't be looked at.
     """
     found, unfinished = session.site.data()
-    record = read_record(session) if found and not unfinished else None
+    # The record outlasts a reinstall, together with the data. Then this is no repeat, and the user has to decide.
+    is_new = isinstance(session.site, KeepsDisks) and not session.site.is_configured()
+    record = read_record(session) if found and not unfinished and not is_new else None
     if record is None or _is_opening(session):
         return None
     name, backup, folder = session.environment.spec.name, source.backup, shlex.quote(str(source.folder))

@@ -5,10 +5,13 @@ The other shards keep their data. `app.restore.lost_keys` has the restore itself
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, replace
 
+from shardwright.app.data_safety.empty_start import WITHOUT_DATA, shards_without_files
+from shardwright.app.data_safety.recovery import survey
+from shardwright.app.data_safety.recovery_steps import carry_out
 from shardwright.app.deploy.plan import preview_places
 from shardwright.app.deploy.server_plan import awaits_servers
 from shardwright.app.deploy.stages import Deploy
@@ -22,9 +25,10 @@ from shardwright.app.restore.source import open_backup
 from shardwright.app.session import Session
 from shardwright.backups.control.set_reader import SetReader
 from shardwright.errors import ObservationError, PlanError
+from shardwright.members.replication.recovery_phases import MoveAside
 from shardwright.members.run_context import RunContext
 from shardwright.model.hazard_kind import HazardKind
-from shardwright.model.plan import Hazard
+from shardwright.model.plan import Hazard, SetAside
 from shardwright.model.report import Finding
 from shardwright.model.shard_state import ShardState
 from shardwright.modes.cluster.control.observation.observe import read_state
@@ -76,6 +80,21 @@ class LostShardsDeploy(Deploy):
         super().inspect()
         with suppress(ObservationError):  # pods are missing; they are asked when they run
             _require_possible(self.session, self.source)
+
+    def prepare_site(self, before_start: Callable[[], object]) -> None:
+        """Only shards without any member count as lost. With their node lists, these would serve their slots empty."""
+
+        def forsake_emptied_shards() -> None:
+            before_start()
+            if self.session.environment.spec.platform.keeps_starting or not self.session.site.needs_survey():
+                return
+            shards = shards_without_files(survey(self.session))
+            seats = [member.seat for shard in shards for member in shard.members if member.seat is not None]
+            steps = tuple(SetAside(seat, WITHOUT_DATA) for seat in seats)
+            if steps:
+                carry_out(self.session, MoveAside(steps, frozenset(seats)))
+
+        super().prepare_site(forsake_emptied_shards)
 
     def deploy_servers(self, context: RunContext, findings: Sequence[Finding]) -> None:
         """Restore the lost shards first, unless the platform may still have their data."""

@@ -12,6 +12,7 @@ from contextlib import suppress
 from dataclasses import dataclass, replace
 from itertools import chain
 
+from shardwright.app.data_safety.empty_start import WITHOUT_DATA
 from shardwright.app.data_safety.unfinished_restore import accepts, closed
 from shardwright.app.deploy.plan import preview, preview_places
 from shardwright.app.deploy.stages import Deploy
@@ -50,7 +51,8 @@ def rebuild(session: Session) -> None:
     give_up_lost_export(session, lambda: deploy.require_possible({}))  # the hosts can't be inspected before
     restoring = closed(session.environment)
     session.look()
-    if damaged := damaged_files(session):
+    damaged = damaged_files(session)
+    if damaged or _only_sentinels_run(session):
         deploy.require_possible(known_hosts(session.site))
         check_deferred(deploy.source, deploy.source.backup.shards, session.progress)
         give_up(session, damaged)
@@ -73,7 +75,8 @@ def preview_rebuild(session: Session) -> None:
     restoring = closed(session.environment)
     with suppress(ObservationError):  # the preview says which hosts it can't look at
         session.look()
-        if damaged := damaged_files(session):
+        damaged = damaged_files(session)
+        if damaged or _only_sentinels_run(session):
             way_in = deploy.require_possible(known_hosts(session.site))
             session.notes += [f"would {step}" for step in damaged]
             session.notes.append(f"would restore {source.folder}: {source.backup}; {way_in}")
@@ -228,7 +231,7 @@ def _needs_backup(session: Session) -> bool:
 
 
 def damaged_files(session: Session) -> tuple[SetAside, ...]:
-    """The steps that empty the hosts, if no server runs and all data files are damaged. Look at the hosts first.
+    """The steps that empty the hosts, if no server runs and all data files are damaged or gone. Look at the hosts first.
 
     Raises:
         PlanError: ``hazard-not-allowed``.
@@ -262,15 +265,29 @@ def damaged_files(session: Session) -> tuple[SetAside, ...]:
         hint = f"if that is what you want: --data into=new --data allow={HazardKind.LOSES_SHARD}"
         raise refusal.offering_restore(hint)
     steps = [SetAside(seat, f"they are damaged ({damage}), and given up") for seat, damage in damages.items()]
+    steps += [SetAside(seat, WITHOUT_DATA) for seat, disk in disks.items() if disk.nodes and not disk.damage]
     if steps:
         steps += [SetAside(seat, "they are those of a spare of the old cluster") for seat in spares]
     return tuple(steps)
 
 
+def _only_sentinels_run(session: Session) -> bool:
+    """Whether Sentinels or sidecars have outlasted all servers and their data. Look at the hosts first."""
+    if session.environment.spec.platform.keeps_starting or any(session.site.data()):
+        return False
+    power = session.site.power()
+    running = power.running()
+    return bool(running) and not any(map(power.is_server, running))
+
+
 def give_up(session: Session, steps: tuple[SetAside, ...]) -> None:
     """Carry out these steps, and stop what still runs: Sentinels must start with the password of the restore."""
-    with reporting(session.progress, "move damaged files aside", count(len(steps), "server")) as progress:
+    power = session.site.power()
+    if not steps:
+        with reporting(session.progress, "stop what has outlasted the servers") as progress:
+            power.stop(power.running(), progress)
+        return
+    with reporting(session.progress, "move old files aside", count(len(steps), "server")) as progress:
         session.steps.add(*steps)
-        power = session.site.power()
         power.stop(power.running(), progress)
         session.site.set_aside([step.node for step in steps], with_identity=True)

@@ -14,7 +14,7 @@ from shardwright.errors import ApplyError, PlanError, ShardwrightError
 from shardwright.model.disk import Disk
 from shardwright.model.hazard_kind import HazardKind
 from shardwright.model.plan import Hazard
-from shardwright.platforms.hosts.blueprint.model import Blueprint, Instance
+from shardwright.platforms.hosts.blueprint.model import Blueprint, Instance, Mount
 from shardwright.platforms.hosts.state.marks import former_name, mark_of
 from shardwright.platforms.hosts.state.model import HostState, ProcessState
 from shardwright.platforms.hosts.state.running_instances import is_running, server_process
@@ -53,12 +53,15 @@ def instances_with_data(blueprint: Blueprint, state: HostState) -> tuple[Instanc
     return tuple(i for i in dict.fromkeys((*used, *old)) if i.name not in state.restoring)
 
 
+def _missing_mounts(blueprint: Blueprint, state: HostState) -> list[Mount]:
+    mounted = dict(state.mounted)
+    return [mount for mount in blueprint.mounts if mount.target not in mounted or other_export(mount, state)]
+
+
 def unreadable_disk(instance: Instance, blueprint: Blueprint, state: HostState) -> Disk | None:
     """A `Disk` that says why the data of a server may be elsewhere than in its directory; None if it is there."""
-    for mount in blueprint.mounts:
-        if instance not in instances_on(mount, blueprint):
-            continue
-        if mount.target not in dict(state.mounted) or other_export(mount, state):
+    for mount in _missing_mounts(blueprint, state):
+        if instance in instances_on(mount, blueprint):
             return Disk(unknown=f"{mount.source} is not mounted on {mount.target}", pending=True)
     if instance.endpoint.port in dict(state.moved):
         return Disk(unknown=f"{instance.data} is on another export than before", pending=True)
