@@ -125,6 +125,7 @@ def session_of(day: BadDay, command: Command, **options):
         request=Request(command, **options),
         platform=SimpleNamespace(unreached_data=lambda: None, left_out=()),
         down=frozenset(),
+        proof=None,
         unreachable={},
         installed=site,
         site=site,

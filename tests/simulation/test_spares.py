@@ -1,10 +1,11 @@
-"""Emptied servers stay members and redirect clients. They hold up no run, and never stand in for a member."""
+"""Emptied servers redirect clients, or stop on Redis. They hold up no run, and never stand in for a member."""
 
 from contextlib import suppress
 from dataclasses import replace
 
 import pytest
 from tests.kit.fake_cluster.bus import BAN
+from tests.kit.fake_cluster.cluster import FakeCluster
 from tests.kit.fake_cluster.commands import execute
 from tests.kit.fake_cluster.session import Session
 from tests.kit.fake_cluster.supervisor import FakeSupervisor
@@ -20,9 +21,9 @@ from shardwright.model.plan import Shutdown
 from shardwright.model.report import Severity
 from shardwright.model.wire import ReplyError
 from shardwright.modes.cluster.control.converge import converge
+from shardwright.modes.cluster.control.growth import needed_spares
 from shardwright.modes.cluster.control.run import form_and_verify
 
-PRODUCTS = pytest.mark.parametrize("product", ["valkey", "redis"])
 SETTINGS = {"appendonly": "yes", "cluster-allow-replica-migration": "no"}
 
 
@@ -80,11 +81,10 @@ def test_an_emptied_primary_never_refuses_clients():
     assert_all_redirect(small, cluster)
 
 
-@PRODUCTS
 @pytest.mark.parametrize("effect", range(1, 10))
-@pytest.mark.sampled(6)
-def test_the_next_run_brings_back_the_replicas_that_a_killed_one_has_reset(product, effect):
-    large = topology(3, 1, product)
+@pytest.mark.sampled(4)
+def test_the_next_run_brings_back_the_replicas_that_a_killed_one_has_reset(effect):
+    large = topology(3, 1)
     cluster, small = formed(large), without_replicas(large)
     transport = cluster.transport()
     transport.fail_after(effect)
@@ -197,13 +197,13 @@ def test_a_leaving_server_redirects_while_clients_ask_it_and_then_stops(asks_for
     assert not proved(small, cluster).changed
 
 
-@PRODUCTS
+@pytest.mark.parametrize(("product", "leaving"), [("valkey", True), ("redis", True), ("redis", False)])
 @pytest.mark.parametrize("effect", range(1, 11))
-@pytest.mark.sampled(6)
-def test_the_next_run_stops_the_leaving_servers_of_a_killed_one(product, effect):
+@pytest.mark.sampled(9)
+def test_the_next_run_stops_the_servers_that_a_killed_one_has_emptied(product, leaving, effect):
     large = topology(3, 1, product)
     cluster, small = formed(large), without_replicas(large)
-    small = replace(small, spares=tuple(replace(seat, leaving=True) for seat in small.spares))
+    small = replace(small, spares=tuple(replace(seat, leaving=leaving) for seat in small.spares))
     transport = cluster.transport()
     transport.fail_after(effect)
     with suppress(Killed):  # some runs have fewer effects
@@ -264,3 +264,84 @@ def test_spares_that_outlive_all_members_do_not_hold_up_a_new_cluster(replicas):
     cluster.clock.sleep(60)
     proved(small, cluster)
     assert judge(small, cluster) == []
+
+
+@pytest.mark.parametrize(
+    ("product", "version", "stay"),
+    [("redis", "7.0.15", False), ("redis", "8.8.0", False), ("valkey", "7.2.11", False), ("valkey", "8.0.1", True)],
+)
+def test_spares_stay_only_if_the_engine_ignores_their_failure_reports(product, version, stay):
+    large = topology(4, 1, product)
+    cluster = FakeCluster.of(large, version=version, settings=SETTINGS)
+    deploy(large, cluster)
+    small = replace(topology(3, 1, product), spares=large.shards[3].members)
+    proved(small, cluster)
+    assert [cluster[seat].running for seat in small.spares] == [stay, stay]
+    assert {len(cluster[seat].peers) for seat in small.nodes} == {7 if stay else 5}
+    assert not proved(small, cluster).changed
+
+
+def with_running_spares():
+    """Redis with two spares that are members, as earlier releases have left it."""
+    large = topology(4, 1, "redis")
+    cluster = servers_for(large, settings=SETTINGS)
+    small = replace(topology(3, 1, "redis"), spares=large.shards[3].members)
+    deploy(small, cluster)
+    member = cluster[small.nodes[0]].endpoint
+    for seat in small.spares:
+        execute(cluster[seat], Session(), [b"CLUSTER", b"MEET", member.host.encode(), b"%d" % member.port])
+    cluster.clock.sleep(30)
+    return cluster, small
+
+
+def test_a_spare_that_clients_have_used_needs_consent_and_holds_up_nothing_else():
+    cluster, small = with_running_spares()
+    used, unused = (cluster[seat] for seat in small.spares)
+    assert ask_for_a_key(used) == "MOVED"
+
+    result = proved(replace(small, settings=(*small.settings, ("maxmemory-policy", "volatile-ttl"))), cluster)
+    assert [(hazard.code, hazard.subject) for hazard in result.postponed] == [("disconnects-clients", used.seat.name)]
+    assert "spare-in-cluster" in codes(result)
+    assert not unused.running
+    assert used.settings["maxmemory-policy"] == "volatile-ttl"
+    assert ask_for_a_key(used) == "MOVED"
+
+    assert not proved(small, cluster, "disconnects-clients").postponed
+    assert not used.running
+    assert judge(small, cluster) == []
+
+
+def test_the_spares_of_this_run_need_no_consent():
+    large = topology(4, 1, "redis")
+    cluster, small = formed(large), replace(topology(3, 1, "redis"), spares=large.shards[3].members)
+    cluster.clock.every(1.0, lambda: [ask_for_a_key(cluster[seat]) for seat in small.spares])
+    assert not proved(small, cluster).postponed
+    assert [seat for seat in small.spares if cluster[seat].running] == []
+
+
+def with_stopped_spare_in_a_shard():
+    """A cluster, a topology that has given a shard to its stopped spare, and that spare."""
+    large = topology(4, 1, "redis")
+    cluster, small = formed(large), replace(topology(3, 1, "redis"), spares=large.shards[3].members)
+    deploy(small, cluster)
+    (first, *others), (spare, other_spare) = small.shards, small.spares
+    shards = (replace(first, members=(first.primary, spare)), *others)
+    return cluster, replace(small, shards=shards, spares=(first.members[1], other_spare)), spare
+
+
+def test_no_run_waits_for_a_stopped_spare():
+    cluster, placed, _ = with_stopped_spare_in_a_shard()
+    start = cluster.clock.now()
+    assert not proved(placed, cluster).changed
+    assert cluster.clock.now() - start < 5
+
+
+def test_a_stopped_spare_is_not_taken_for_a_member_that_is_down():
+    cluster, placed, spare = with_stopped_spare_in_a_shard()
+    member, other_spare = placed.spares
+    cluster.kill(cluster[member])
+    cluster.clock.sleep(60)
+    context = RunContext(cluster.transport(), cluster.clock)
+    assert needed_spares(placed, context, (spare, other_spare), waits=False) == []
+    with pytest.raises(ShardwrightError, match=f"- {member} "):
+        deploy(placed, cluster)

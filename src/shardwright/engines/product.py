@@ -47,6 +47,8 @@ class Capability(StrEnum):
     """Replicas know which slots their primary moves, and keep that when they take over."""
     FORGETS_VOTES = "cluster-replica-forgets-votes"
     """A manual failover starts a new election, whatever the result and time of the replica's last one."""
+    IGNORES_REPORTS_OF_SPARES = "cluster-ignores-reports-of-spares"
+    """Only primaries with slots count towards the majority that marks a node as failed."""
     COUNTS_ONLY_OWN_SLOTS = "cluster-counts-only-own-slots"
     """A server reports 0 keys for each slot that it neither owns nor imports, even if it holds some."""
     TABLE_PER_SLOT = "cluster-table-per-slot"
@@ -65,6 +67,7 @@ _SINCE: Mapping[Capability, Mapping[str, tuple[int, int]]] = MappingProxyType(
         Capability.FOLLOWS_IN_SHARD: {"valkey": (8, 1)},
         Capability.REPLICATES_OPEN_SLOTS: {"valkey": (8, 0)},
         Capability.FORGETS_VOTES: {"valkey": (8, 1)},
+        Capability.IGNORES_REPORTS_OF_SPARES: {"valkey": (8, 0)},
         Capability.COUNTS_ONLY_OWN_SLOTS: {"redis": (8, 4)},
         Capability.TABLE_PER_SLOT: {"redis": (7, 4), "valkey": (8, 0)},
     }

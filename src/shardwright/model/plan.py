@@ -229,12 +229,17 @@ class Reset:
 
 @dataclass(frozen=True, slots=True)
 class Shutdown:
-    """Stop `node`, an emptied server or a released Sentinel. Nothing of ours starts it again while it is leaving."""
+    """Stop `node`, an emptied server or a released Sentinel. Nothing of ours starts it again until it is needed.
+
+    `address`: that of a spare, which the plan names.
+    """
 
     node: Seat
+    address: str = field(default="", compare=False)
 
     def __str__(self) -> str:
-        return f"stop {self.node}, which holds no data"
+        name = f"the spare {self.node} at {self.address}" if self.address else self.node
+        return f"stop {name}, which holds no data"
 
 
 @dataclass(frozen=True, slots=True)
@@ -465,11 +470,15 @@ class Hazard:
 
 @dataclass(frozen=True, slots=True)
 class Plan(Generic[AnyStep_co]):
-    """Ordered phases, hazards, and a fingerprint: the SHA-256 of the topology and state that the plan is based on."""
+    """Ordered phases, hazards, and a fingerprint: the SHA-256 of the topology and state that the plan is based on.
+
+    `postponed` are the hazards of steps that it leaves out for lack of consent. A deploy asks for that at its end.
+    """
 
     phases: tuple[Phase[AnyStep_co], ...] = ()
     hazards: tuple[Hazard, ...] = ()
     fingerprint: str = ""
+    postponed: tuple[Hazard, ...] = ()
 
     @property
     def empty(self) -> bool:

@@ -121,6 +121,8 @@ class Needs:
             reach, and announces it. Otherwise, one address may lead all clients to the primary.
         stable_names: whether servers must know each other by names, if the platform may give them new addresses.
         surplus_marked: whether the platform must mark a seat as leaving if it still runs, but is no longer declared.
+        has_spares: whether there are more servers than are needed. Then a platform starts one that has neither peers nor
+            slots in its files only on request.
     """
 
     watchers: Watchers | None = None
@@ -128,6 +130,7 @@ class Needs:
     address_per_server: bool = False
     stable_names: bool = False
     surplus_marked: bool = False
+    has_spares: bool = False
 
 
 @dataclass(frozen=True, slots=True)

@@ -57,6 +57,10 @@ class RunResult(Protocol):
     def identities(self) -> Mapping[Seat, str]:
         """The ID that each server gives itself; empty if the report is not healthy."""
 
+    @property
+    def postponed(self) -> Sequence[Hazard]:
+        """The hazards of the steps that the run has left out for lack of consent."""
+
 
 class PlanPreview(Protocol):
     """A plan that is only shown, with its cost and the facts behind it."""

@@ -7,7 +7,7 @@ from collections.abc import Sequence
 from typing import Any
 
 from shardwright.members.replication.waves import host_or_pod, hosts_or_pods
-from shardwright.model.plan import AddSlots, Configure, Phase, Plan, Reset, Step, Until
+from shardwright.model.plan import AddSlots, Configure, Phase, Plan, Reset, Shutdown, Step, Until
 from shardwright.model.price import PhasePrice, Price
 from shardwright.model.security_steps import ChangeTls
 from shardwright.model.wording import count, duration, listed, size
@@ -142,10 +142,15 @@ def plan_json(plan: Plan, price: Price | None = None) -> dict[str, Any]:
 
 def _steps(steps: tuple[Step, ...], full: bool) -> list[str]:
     counts = Counter(_kind(step) for step in steps)
-    shown = [str(step) for step in steps if full or counts[_kind(step)] <= FOLDED or isinstance(step, AddSlots | Reset)]
+    shown = [str(step) for step in steps if full or counts[_kind(step)] <= FOLDED or _is_always_listed(step)]
     folded = [_folded(kind, [s for s in steps if _kind(s) == kind]) for kind in _many(counts, full)]
-    always = {_kind(step) for step in steps if isinstance(step, AddSlots | Reset)}
+    always = {_kind(step) for step in steps if _is_always_listed(step)}
     return shown + [line for line in folded if line.rsplit(" (", 1)[0] not in always]
+
+
+def _is_always_listed(step: Step) -> bool:
+    """Users must see which nodes get slots or are reset, and the addresses of spares that stop."""
+    return isinstance(step, AddSlots | Reset) or (isinstance(step, Shutdown) and bool(step.address))
 
 
 def _many(counts: Counter[str], full: bool) -> list[str]:

@@ -103,6 +103,8 @@ def _server(row: MemberRow) -> tuple[str, ...]:
     node = "" if row.node.startswith(f"{row.host}:") else row.host  # the name of a pod does not say where it runs
     if row.role == "spare":
         return row.node, "spare", "", f"{row.keys:,}", size(row.memory), row.version, row.address, node
+    if row.role == "stopped":
+        return row.node, "stopped spare", "", "", "", "", "", node
     if row.role == "silent":
         return row.node, "unreachable", "", "", "", "", "", node
     lag = "" if row.role == "primary" else size(row.lag) if row.link_up else "no link"

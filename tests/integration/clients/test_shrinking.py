@@ -1,27 +1,23 @@
 """Applications outlive a shrink, because the emptied servers keep redirecting them. Real client libraries judge that."""
 
 import json
-import os
 import shutil
-import signal
 import ssl
-from contextlib import closing
 from pathlib import Path
 
 import pytest
 import redis
+from tests.integration.clients.shrinking import KEYS, ask, assert_keys, deploy, kill, run, write_keys
 from tests.kit.clients import IN_EVERY_RUN
 from tests.kit.clients.judge import judging
 from tests.kit.engines.releases import release_cases, release_or_skip
 from tests.kit.failures.bad_disks import damage, kill_all
 from tests.kit.hints.advice import advised
-from tests.kit.projects.environments import CANARY, NEXT, client, logs_in
+from tests.kit.projects.environments import CANARY, NEXT, logs_in
 from tests.kit.projects.local_cluster import claimed
 from tests.kit.waiting import wait_for
 
 pytestmark = [pytest.mark.engine, pytest.mark.timeout(900)]
-KEYS = [f"key-{number}" for number in range(24)]
-"""Each of four shards has some."""
 
 
 @pytest.fixture
@@ -34,32 +30,6 @@ def local(tmp_path):
 @pytest.fixture
 def binary(request):
     return release_or_skip(*request.param)
-
-
-def write_spec(local, shards, replicas=1, more="", binary=None):
-    spec = local.spec(more).replace("shards: 3\nreplicas: 1", f"shards: {shards}\nreplicas: {replicas}")
-    if binary is not None:
-        product = "valkey" if "valkey" in binary.name else "redis"
-        spec = spec.replace("engine: bundled", f"engine: {{product: {product}, program: {binary}}}")
-    local.write(spec)
-
-
-def run(local, verb, *options):
-    result = local.shardwright(verb, ".", *options)
-    assert result.code == 0, result
-    return result
-
-
-def deploy(local, *numbers, **fields):
-    write_spec(local, *numbers, **fields)
-    result = run(local, "deploy")
-    assert result.proved, result
-    return result
-
-
-def ask(port, *command):
-    with closing(client("127.0.0.1", port)) as server:
-        return server.execute_command(*command)
 
 
 def ports_in_shards(local):
@@ -78,26 +48,6 @@ def assert_spares_redirect(local, count):
         assert ask(port, "ROLE")[0] == "master"
         assert ask(port, "DBSIZE") == 0
     return spares
-
-
-def cluster_client(local):
-    return closing(redis.RedisCluster("127.0.0.1", local.ports[0], password=CANARY, decode_responses=True))
-
-
-def write_keys(local):
-    with cluster_client(local) as cluster:
-        for key in KEYS:
-            cluster.set(key, key)
-
-
-def assert_keys(local):
-    with cluster_client(local) as cluster:
-        assert [cluster.get(key) for key in KEYS] == KEYS
-
-
-def kill(ports):
-    for port in ports:
-        os.kill(ask(port, "INFO")["process_id"], signal.SIGKILL)
 
 
 @pytest.mark.covers("a shrink under client libraries")
@@ -128,9 +78,6 @@ def test_busy_idle_and_new_clients_find_the_new_owners(local):
     long=[
         ("valkey-9.1", "{aof: true}"),
         ("valkey-8.1", "{aof: false}"),
-        ("redis-7.0", "{aof: false}"),
-        ("redis-8.0", "{aof: true}"),
-        ("redis-8.8", "{aof: true}"),
     ],
 )
 def test_spares_crash_without_their_old_keys_and_join_shards_again(local, binary, persistence):
@@ -155,7 +102,7 @@ def test_spares_crash_without_their_old_keys_and_join_shards_again(local, binary
 
 @pytest.mark.long
 def test_spares_follow_the_cluster_through_its_verbs(local):
-    old, new = release_or_skip("redis", "7.0"), release_or_skip("redis", "8.0")
+    old, new = release_or_skip("valkey", "8.1"), release_or_skip("valkey", "9.1")
     deploy(local, 4, binary=old)
     write_keys(local)
     deploy(local, 3, binary=old)
@@ -163,7 +110,7 @@ def test_spares_follow_the_cluster_through_its_verbs(local):
     deploy(local, 3, more="settings: {hz: 20, min-replicas-to-write: 1}", binary=old)
     assert {ask(port, "CONFIG GET", "hz")["hz"] for port in assert_spares_redirect(local, 2)} == {"20"}
     deploy(local, 3, more="settings: {min-replicas-to-write: 0}", binary=new)
-    assert {ask(port, "INFO")["redis_version"][:3] for port in assert_spares_redirect(local, 2)} == {"8.0"}
+    assert {ask(port, "INFO")["valkey_version"][:3] for port in assert_spares_redirect(local, 2)} == {"9.1"}
 
     pids = local.pids()
     run(local, "restart")

@@ -130,6 +130,9 @@ class ClusterTrial(Trial):
         ):
             yield f"{len(members)} members, and a shard with {self._fewest_replicas()} replicas"
         yield from (f"{one.seat} has left, and runs" for one in self.cluster.servers if _lingers(one, leaving))
+        if environment.spec.engine.product == "redis":
+            idle = [one for one in self.cluster.servers if one.running and not (one.owned or one.myself.replica)]
+            yield from (f"the spare {one.seat} runs" for one in idle)
         yield from (f"a note on {host}" for host in self.hosts.notes)
         for server in members:
             yield from (f"{difference} on {server.seat}" for difference in self.differences(server, session))

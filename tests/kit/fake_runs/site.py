@@ -15,10 +15,12 @@ from tests.kit.fake_runs.effects import CountedTransport, Effects
 from tests.kit.fake_runs.hosts import Hosts
 from tests.kit.fake_sentinels.sentinel import Sentinel
 
+from shardwright.app.clients.members import has_spares
 from shardwright.app.environment import Environment
 from shardwright.app.hosts.pending_settings import PendingSettings
 from shardwright.app.hosts.removal import HostRemoval
 from shardwright.app.hosts.site import HostSite
+from shardwright.app.hosts.stopped_spares import needed_spares, start_needed_spares
 from shardwright.app.request import Request
 from shardwright.app.session import Session
 from shardwright.engines import Version
@@ -63,7 +65,8 @@ class FakeSite(HostsInTurn):
     def _has_left(self, process) -> bool:
         leaving = {host.name for host in self.environment.spec.hosts if host.leaving}
         is_released = is_alone(process) or (isinstance(process, Sentinel) and not process.watch)
-        return process.seat.host in leaving and process.seat in self.hosts.started_with and is_released
+        may_leave = process.seat.host in leaving or has_spares(self.environment)
+        return may_leave and process.seat in self.hosts.started_with and is_released
 
     def look(self) -> None:
         for host in self.included:
@@ -92,13 +95,16 @@ class FakeSite(HostsInTurn):
         return HostRemoval(self, left_out="")
 
     def expected_supervisor(self) -> FakeSite | None:
-        return self if self.rewriting() and len(self.started()) == len(self.wanted) else None
+        running = self.started()
+        all_run = all(seat in running or self._has_left(self.hosts.processes[seat]) for seat in self.wanted)
+        return self if self.rewriting() and all_run else None
 
     def awaiting_engine(self) -> Collection[Seat]:
         return [seat for seat in self.rewriting() if self.hosts.programs[seat.host] != self._program]
 
     def new_processes(self) -> Collection[str]:
-        return [seat.name for seat in self.wanted if seat not in self.hosts.started_with]
+        new = [seat for seat in self.wanted if seat not in self.hosts.started_with]
+        return [seat.name for seat in (*new, *needed_spares(self))]
 
     def needs_survey(self) -> bool:
         return self.hosts.is_surveyed and not all(one.running or self._has_left(one) for one in self._servers())
@@ -147,6 +153,8 @@ class FakeSite(HostsInTurn):
             processes = [one for one in self._processes_on(host) if not self._has_left(one)]
             if stopped := [server.seat for server in processes if not server.running]:
                 self.effects.batch(host, "start", partial(self.start_all, stopped))
+        if has_spares(self.environment):
+            start_needed_spares(self)
 
     def follow_bus(self, switch: BusSwitch) -> None:
         for host in self.blueprints:

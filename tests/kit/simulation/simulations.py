@@ -59,6 +59,8 @@ def judge(topology: Topology, cluster: FakeCluster) -> list[str]:
     for spare in spares:
         if spare.myself.replica or spare.owned or len(spare.store):
             wrong.append(f"the spare {spare.seat} is still in a shard")
+        if spare.product == "redis":
+            wrong.append(f"the spare {spare.seat} is a member, and Redis counts its failure reports")
     claimed = 0
     for shard in topology.shards:
         members = [servers[node] for node in shard.members]

@@ -5,16 +5,19 @@ The spec says only how many spares there are. A deploy keeps the members that a 
 
 from __future__ import annotations
 
-from collections.abc import Container
+from collections.abc import Collection, Container
 from dataclasses import replace
 
 from shardwright.app.environment import Environment
 from shardwright.app.front_end import FrontEnd
 from shardwright.app.open_session import open_session
 from shardwright.app.request import Request
+from shardwright.app.session import Session
 from shardwright.errors import ShardwrightError
+from shardwright.members.run_context import RunContext
 from shardwright.model.report import Report
 from shardwright.model.run import Command
+from shardwright.model.seat import Seat
 from shardwright.modes.cluster.control.observation.observe import read_fitted_state
 from shardwright.modes.cluster.mode import ClusterMode
 
@@ -42,6 +45,14 @@ def with_observed_members(environment: Environment) -> Environment:
     except ShardwrightError:
         return environment  # as before the first deploy, which follows the spec
     return replace(environment, members=fitted.nodes)
+
+
+def without_spares(stopped: Collection[Seat], session: Session, context: RunContext) -> list[Seat]:
+    """Those of these stopped servers that a shard needs."""
+    if not stopped or not has_spares(session.environment):
+        return [*stopped]
+    spares = {row.node for row in session.mode.status(context).spares}
+    return [seat for seat in stopped if seat.name not in spares]
 
 
 def with_proved_members(environment: Environment, report: Report | None) -> Environment:

@@ -12,6 +12,7 @@ from shardwright.app.deploy.stages import Deploy
 from shardwright.app.down_members import offering_to_skip, refuse_down_members, skip_down_members
 from shardwright.app.hosts.check_passwords import config_changes
 from shardwright.app.hosts.site import HostSite
+from shardwright.app.hosts.stopped_spares import start_needed_spares
 from shardwright.app.session import Session
 from shardwright.errors import PlanError, ServersSilent, ShardwrightError
 from shardwright.platforms.hosts.changes.plan import Stage
@@ -118,8 +119,10 @@ class LastPart(Deploy):
     def form(self, unproved: Collection[str]) -> None:
         """Go on once the servers run. `unproved` is what `HostSite.unproved_firewalls` said before any change."""
         site = hosts_of(self.session)
+        start_needed_spares(site)
         site.prove_firewalls(unproved)
         with offering_to_skip(self.session):
             self.converge()
         if self.session.proof is not None and self.session.proof.report.healthy:
             site.mark_data()
+        self.ask_for_postponed()

@@ -35,7 +35,7 @@ from shardwright.members.replication.recovery import Recovery
 from shardwright.members.run_context import RunContext
 from shardwright.members.security.control.password_rotation import Rotation
 from shardwright.members.settings.control.module_data import drop_module_commands
-from shardwright.model.consent import asks_for, missing_consent
+from shardwright.model.consent import asks_for, missing_consent, require_allowed
 from shardwright.model.deploy_stage import DeployStage
 from shardwright.model.hazard_kind import HazardKind
 from shardwright.model.option_words import ENVIRONMENT
@@ -128,6 +128,7 @@ class Deploy:
             self.converge()
         self.restore_spread()
         self.finish()
+        self.ask_for_postponed()
 
     def install(self) -> None:
         """The stages that end with running servers."""
@@ -151,6 +152,7 @@ class Deploy:
             for stage in self._applying_stages():
                 stage.run()
             self.converge()
+        self.ask_for_postponed()
 
     def _installing_stages(self) -> tuple[_Stage, ...]:
         return (
@@ -406,6 +408,8 @@ class Deploy:
                 raise plan
         elif refusal := missing_consent(plan.made.hazards, self.session.request.allow, "the plan"):
             raise refusal
+        else:
+            require_allowed(plan.made.postponed, self.session.request.allow, "the last step of the plan")
 
     def restore_spread(self) -> None:
         """After drains or the loss of a machine, move replicas to one that has come, with a proof after each."""
@@ -422,6 +426,12 @@ class Deploy:
         self.session.enter(DeployStage.FINISH if proof.report.healthy else DeployStage.VERIFY)
         if proof.report.healthy:
             self.session.site.finish(proof)
+
+    def ask_for_postponed(self) -> None:
+        """End a healthy run with the question for the steps that it has left out."""
+        proof = self.session.proof
+        if proof is not None and proof.report.healthy:
+            require_allowed(proof.postponed, self.session.request.allow, "all else is done, but the last step")
 
     def healing(self) -> Healing | None:
         """What repairs and moves members, as of the last inspection; None if servers stay where they are."""

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, replace
 from pathlib import Path
@@ -15,6 +15,7 @@ from shardwright.app.health.slow_or_full import with_causes, with_full_servers_e
 from shardwright.app.health.unfinished_runs import with_unfinished_run_first
 from shardwright.app.session import Session
 from shardwright.app.site import ExposesServers
+from shardwright.model.plan import Hazard
 from shardwright.model.report import Finding, Report, Severity
 from shardwright.model.seat import Seat
 from shardwright.modes.mode import RunResult
@@ -29,6 +30,7 @@ class _Proof:
     fingerprint: str
     steps: tuple[str, ...]
     identities: Mapping[Seat, str]
+    postponed: Sequence[Hazard]
 
 
 def prove(
@@ -79,4 +81,4 @@ def _new_ca(session: Session, report: Report) -> Iterator[Finding]:
 
 def with_report(result: RunResult, report: Report) -> RunResult:
     """The same result of any mode, with another report."""
-    return _Proof(report, result.changed, result.fingerprint, result.steps, result.identities)
+    return _Proof(report, result.changed, result.fingerprint, result.steps, result.identities, result.postponed)

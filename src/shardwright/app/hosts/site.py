@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING, Any
 from shardwright.app.down_members import processes_on, silent_hosts
 from shardwright.app.environment import Environment
 from shardwright.app.front_end import FrontEnd
-from shardwright.app.hosts import catch_up, check_passwords, firewall, nodes_conf_copies, takeover
+from shardwright.app.hosts import catch_up, check_passwords, firewall, nodes_conf_copies, stopped_spares, takeover
 from shardwright.app.hosts.configure_host import inspect_host, stage_changes
 from shardwright.app.hosts.hosts_over_ssh import open_connections, through_hosts
 from shardwright.app.hosts.left_out_sentinels import refuse_missing_sentinels
@@ -301,7 +301,7 @@ class HostSite(RunHosts, KeepsDisks, KeepsLook, StartsServers, SwitchesBus):
         if not refusals:  # a run meets these last
             refusals += self._refused_starts()
         places = [replace(place, refusals=tuple(e for e in place.refusals if e in refusals)) for place in places]
-        places = catch_up.announced(self, places)
+        places = stopped_spares.announced(self, catch_up.announced(self, places))
         shared = [error for error in refusals if error not in own]
         return replace(places[0], refusals=(*places[0].refusals, *shared)), *places[1:]
 
@@ -428,7 +428,7 @@ class HostSite(RunHosts, KeepsDisks, KeepsLook, StartsServers, SwitchesBus):
             running += [is_running(one, state, blueprint.manager) for one in installed if not has_left(one, state)]
         if not running or not all(running):
             return None
-        if not any(host.wanted().changes for host in self.included):
+        if not new and not any(host.wanted().changes for host in self.included):
             return None
         later = tuple(ObservedHost(spec, wanted, with_coming_program(wanted, state)) for spec, wanted, state in hosts)
         return HostsSupervisor(self._shell, lambda: later)
@@ -448,12 +448,15 @@ class HostSite(RunHosts, KeepsDisks, KeepsLook, StartsServers, SwitchesBus):
 
     def new_processes(self) -> set[str]:
         """See `Site.new_processes`."""
-        names = set()
+        names = {seat.name for seat in stopped_spares.needed_spares(self)}
         for _, blueprint, state in self._observed():
             in_use = (*instances_with_data(blueprint, state), *awaiting_takeover(blueprint, state))
             for instance in blueprint.instances:
                 is_installed = state.path(instance.config).kind == "file"
-                if not (is_installed or instance in in_use or is_running(instance, state, blueprint.manager)):
+                was_spare = state.data_of(instance.name).alone and not has_left(instance, state)
+                if was_spare or not (
+                    is_installed or instance in in_use or is_running(instance, state, blueprint.manager)
+                ):
                     names.add(instance.spoken_to.name)
         return names
 
@@ -509,6 +512,7 @@ class HostSite(RunHosts, KeepsDisks, KeepsLook, StartsServers, SwitchesBus):
         """See `Site.prepare`."""
         unproved = self.unproved_firewalls()
         self.configure(tuple(Stage), before_start)
+        stopped_spares.start_needed_spares(self)
         self.prove_firewalls(unproved)
 
     def is_configured(self) -> bool:

@@ -11,6 +11,7 @@ from dataclasses import dataclass, replace
 from typing import Any
 
 from shardwright.app.announce_upgrade import release_findings
+from shardwright.app.clients.members import without_spares
 from shardwright.app.down_members import offering_to_skip, skip_down_members
 from shardwright.app.health.proof import prove
 from shardwright.app.options.chosen_seats import choose
@@ -26,6 +27,7 @@ from shardwright.model.price import Price
 from shardwright.model.process import seat_name
 from shardwright.model.seat import Seat
 from shardwright.model.sentinel_steps import EndFailover
+from shardwright.model.servers import staying_servers
 from shardwright.model.start_state import StartState
 from shardwright.model.takeover import OldFiles
 from shardwright.model.wording import count, listed
@@ -80,7 +82,7 @@ def _context(session: Session) -> Iterator[RunContext]:
     with session.context() as context:
         assert context.supervisor is not None
         starts = context.supervisor.started()
-        chosen = _chosen(session, starts)
+        chosen = _chosen(session, context, starts)
         if stopped := [seat for seat in chosen if seat not in starts]:
             text = f"{count(len(stopped), 'server does', 'servers do')} not run: {listed(stopped)}"
             raise PlanError("deployment-stopped", text, hint=f"shardwright start {ENVIRONMENT}  starts what is stopped")
@@ -90,11 +92,13 @@ def _context(session: Session) -> Iterator[RunContext]:
         yield replace(context, supervisor=_Asked(context.supervisor, chosen))
 
 
-def _chosen(session: Session, running: Collection[Seat]) -> tuple[Seat, ...]:
+def _chosen(session: Session, context: RunContext, running: Collection[Seat]) -> tuple[Seat, ...]:
     sentinels = (seat for seat in running if seat_name(seat) != seat.name and not seat.leaving)
     servers = session.environment.servers
-    spares = (seat for seat in servers.spares if seat.stays_as_spare and seat in running)  # they may be members
-    seats = [seat for seat in (*servers.nodes, *spares, *sentinels) if seat not in session.down]
+    staying = [seat for seat in staying_servers(servers) if seat not in session.down]
+    missing = without_spares([seat for seat in staying if seat not in running], session, context)
+    seats = [seat for seat in staying if seat in running or seat in missing]
+    seats += [seat for seat in sentinels if seat not in session.down]
     return choose([seat for seat in seats if seat.host not in session.platform.left_out], session.request.servers)
 
 

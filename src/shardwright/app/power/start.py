@@ -173,7 +173,7 @@ class _Starting(Job[StartStep]):
             end_pause_of_stop(staying_servers(self.session.environment.servers), context.transport)
             if not self.session.environment.spec.mode.sharded:
                 undo_leftovers(self.session.environment.servers, context, sharded=False, only=STOP_FENCE)
-            await_loaded(self.session.environment.servers.nodes, context)
+            await_loaded(staying_servers(self.session.environment.servers), context)
 
 
 def _depends_on_one_domain(report: Report) -> bool:

@@ -30,7 +30,8 @@ def exporter_of(spec: ClusterSpec) -> Sidecar:
 def targets(session: Session) -> list[dict[str, Any]]:
     """One entry for each exporter, with the labels cluster, host and shard.
 
-    Exporters of Sentinels and spare servers have no shard. If no server answers, the shards are those of a first deploy.
+    Exporters of Sentinels and spare servers have no shard, and those of stopped spares are left out. If no server answers,
+    the shards are those of a first deploy.
 
     Raises:
         PlanError: ``exporters-off``: `cluster.yml` has no exporters.
@@ -38,13 +39,14 @@ def targets(session: Session) -> list[dict[str, Any]]:
     environment = session.environment
     exporter = exporter_of(environment.spec)
     with session.context() as context:
-        rows = session.mode.status(context).shards
+        report = session.mode.status(context)
+    rows, stopped = report.shards, {row.node for row in report.spares if row.role == "stopped"}
     shards = {member.node: row.name for row in rows for member in (row.primary, *row.replicas) if member is not None}
     found = []
     for seat, processes in sorted(environment.mode.processes.items()):
         at, shard = environment.addresses.endpoint(seat), shards.get(seat.name)
         for process in processes:
-            if process.program != "exporter":
+            if process.program != "exporter" or seat.name in stopped:
                 continue
             labels = {"cluster": environment.spec.name, "host": seat.host}
             if shard is not None and process.name == f"{SERVER}-exporter":

@@ -7,7 +7,8 @@ free node has a domain of its own in a shard that lacks a member, replicas of ot
 
 For a new cluster, or one that already matches `place`, the topology does not change.
 
-This module also chooses the spares: of the nodes that are not leaving, those that the cluster needs least.
+This module also chooses the spares: of the nodes that are not leaving, those that the cluster needs least. Which
+servers these are depends on the cluster's past, so `place` may have given a shard to a spare that is stopped.
 """
 
 from __future__ import annotations
@@ -49,7 +50,57 @@ def _fitted(topology: Topology, state: ClusterState) -> Topology:
         return topology
     state = after_promotions(state)
     members = [s for s in topology.spares if not s.leaving and _has_role(s, state)]
-    pool = [*topology.nodes, *members]
+    stopped = _stopped_outside(state).intersection(topology.nodes)
+    if not stopped:
+        return _fitted_to([*topology.nodes, *members], topology, state)
+    # A stopped spare must not take the place of a member, not even of one that is down.
+    down = {*state.absent, *topology.down} - _stopped_outside(state)
+    members += [seat for seat in topology.spares if seat in down and not seat.leaving]
+    pool = [seat for seat in (*topology.nodes, *members) if seat not in stopped]
+    if len(pool) >= len(topology.nodes):
+        fitted = _fitted_to(pool, topology, state)
+        if _is_spread(fitted):
+            return fitted
+    return _fitted_to([*topology.nodes, *members], topology, state)
+
+
+def with_fitted_silences(topology: Topology, state: ClusterState) -> ClusterState:
+    """The state in which a stopped spare is `absent` and a member is in `silences`, whatever `place` has made of them."""
+    if not state.silences or not any(seat.stays_as_spare for seat in topology.spares):
+        return state
+    nodes = set(_fitted(topology, state).nodes)
+    in_shards = {(stranger.address, stranger.port) for stranger in state.strangers if not stranger.may_be_spare}
+    silences, absent = {}, {}
+    for seat, silence in sorted({**state.silences, **state.absent}.items()):
+        is_in_shard = seat in state.silences and (silence.address, silence.port) in in_shards
+        if seat in nodes or is_in_shard:
+            silences[seat] = silence
+        else:
+            absent[seat] = silence
+    return replace(state, silences=silences, absent=absent)
+
+
+def _stopped_outside(state: ClusterState) -> set[Seat]:
+    """The silent seats at whose addresses no node lists a member."""
+    listed = {(stranger.address, stranger.port) for stranger in state.strangers}
+    silences = {**state.silences, **state.absent}
+    return {seat for seat, silence in silences.items() if (silence.address, silence.port) not in listed}
+
+
+def _is_spread(topology: Topology) -> bool:
+    """Whether no shard shares a domain that `spread` keeps apart, or has all its members in one of several zones."""
+    has_zones = len({seat.zone for seat in (*topology.nodes, *topology.spares) if not seat.leaving}) > 1
+    for shard in topology.shards:
+        if len({_domain(seat, topology.spread) for seat in shard.members}) < len(shard.members):
+            return False
+        is_in_one_zone = len(shard.members) > 1 and len({seat.zone for seat in shard.members}) == 1
+        if has_zones and is_in_one_zone and topology.moves_replicas:
+            return False
+    return True
+
+
+def _fitted_to(pool: Sequence[Seat], topology: Topology, state: ClusterState) -> Topology:
+    """The topology whose shards have servers of `pool`."""
     leaders = _leading(pool, len(topology.shards), state)
     if not leaders:
         return topology
@@ -152,13 +203,14 @@ def _fill(topology: Topology, pool: Iterable[Seat], teams: Teams) -> None:
     change places. At last, it uses any free node.
     """
     pool = list(pool)
+    available = set(pool)
     for members, spread in ((None, topology.spread), (pool, topology.spread), (pool, "none")):
         if spread != topology.spread:
             _make_room(topology, pool, teams)
         for shard in topology.shards:
             team = teams[shard.name]
             for node in [*_free(shard.members if members is None else members, teams)]:
-                if len(team) < len(shard.members) and _apart(node, team, spread):
+                if node in available and len(team) < len(shard.members) and _apart(node, team, spread):
                     team.append(node)
 
 

@@ -107,6 +107,12 @@ class ClusterMode:
 
         return growth_plan(self._reached(context), context, new)
 
+    def needed_spares(self, context: RunContext, stopped: Collection[Seat], *, waits: bool) -> Sequence[Seat]:
+        """See `growth.needed_spares`."""
+        from shardwright.modes.cluster.control.growth import needed_spares
+
+        return needed_spares(self._reached(context), context, stopped, waits=waits)
+
     def upgrade_hazards(self, context: RunContext, restarted: Collection[Seat]) -> tuple[Hazard, ...]:
         """See `Mode.upgrade_hazards`."""
         from shardwright.members.replication.control.copy_buffers import by_shard

@@ -21,6 +21,6 @@ def processes(spec: ClusterSpec, topology: Topology) -> dict[Seat, tuple[Process
         {"client": 0, "bus": spec.bus_offset, **({"tls": spec.tls.port_offset} if spec.tls else {})},
         (configuration,),
         stop=STOP_SECONDS,
-        needs=Needs(address_per_server=True),
+        needs=Needs(address_per_server=True, has_spares=any(seat.stays_as_spare for seat in topology.spares)),
     )
     return dict.fromkeys((*topology.nodes, *topology.spares), (server, *exporters(spec)))

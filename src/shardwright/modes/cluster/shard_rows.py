@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
+
 from shardwright.model.report import MemberRow, ShardRow
 from shardwright.model.seat import Seat
 from shardwright.model.slots import SlotSet
 from shardwright.modes.cluster.observation import NodeView, Role
 from shardwright.modes.cluster.shard_copies import lag_of, primary_of
-from shardwright.modes.cluster.spares import redirecting_spares
+from shardwright.modes.cluster.spares import idle_members, is_stopped
 from shardwright.modes.cluster.state import ClusterState, NodeState
 from shardwright.modes.cluster.topology import Shard, Topology
 from shardwright.server.fork_memory import copied_by_save
@@ -21,13 +23,15 @@ def shard_rows(topology: Topology, state: ClusterState) -> tuple[ShardRow, ...]:
 def spare_rows(topology: Topology, state: ClusterState) -> tuple[MemberRow, ...]:
     """A row for each server that `cluster.yml` names but no shard needs.
 
-    Servers outside the cluster, and members that only redirect clients, have the role `spare`.
+    Servers outside the cluster, and members that only redirect clients, have the role `spare`. It is `stopped` for
+    a spare that does not listen, and that the cluster does not expect back.
     """
-    idle = {**state.resting, **{seat: state.nodes[seat].view for seat in redirecting_spares(topology, state)}}
-    return tuple(
-        _outside(seat, idle[seat]) if seat in idle else _member(seat, state.nodes.get(seat), None)
-        for seat in topology.spares
-    )
+    idle = {**state.resting, **{seat: state.nodes[seat].view for seat in idle_members(topology, state)}}
+    rows = []
+    for seat in topology.spares:
+        row = _outside(seat, idle[seat]) if seat in idle else _member(seat, state.nodes.get(seat), None)
+        rows.append(replace(row, role="stopped") if is_stopped(seat, state) else row)
+    return tuple(rows)
 
 
 def slots_elsewhere(topology: Topology, state: ClusterState) -> SlotSet:

@@ -46,7 +46,8 @@ class Topology:
         versions: the range of versions, as text.
         spread: the failure domain that no two members of a shard may share: ``none``, ``host``, ``rack`` or ``zone``.
         spares: servers that `cluster.yml` names but no shard needs. They may be silent or alone. Members of the cluster
-            are drained. Then they redirect clients, or are forgotten if they leave.
+            are drained. Then they redirect clients, or are stopped and forgotten: see `modes.cluster.spares`.
+        used_spares: spares that should stop, but keep redirecting their clients, because the run lacks the consent.
         even_primaries: spread the primaries evenly over failure domains in this run. Later runs do not keep it up.
         moves_replicas: let replicas change their shards in this run, so that each shard is in two zones.
         left_out: seats whose configuration files this run does not write. They keep their settings.
@@ -86,6 +87,7 @@ class Topology:
     resize: Resize = NO_RESIZE
     forms_quickly: bool = True
     max_unavailable: int = 1
+    used_spares: frozenset[Seat] = frozenset()
 
     def leaving_out(self, hosts: Collection[str]) -> Topology:
         """The topology for a run that writes no files on these hosts."""

@@ -6,6 +6,7 @@ reply needs no special recovery. The number of rounds is limited, because repeat
 
 from __future__ import annotations
 
+from collections.abc import Collection
 from contextlib import nullcontext
 from dataclasses import dataclass, field, replace
 
@@ -40,10 +41,12 @@ from shardwright.modes.cluster.control.observation.read_restart_needs import (
     outdated_by_view,
     restart_needs,
 )
+from shardwright.modes.cluster.control.observation.used_spares import with_used_spares
 from shardwright.modes.cluster.control.phases.broken_move import close_broken_move
 from shardwright.modes.cluster.control.phases.carry_out import PhaseRunner
 from shardwright.modes.cluster.control.phases.outlast_ban import wait_for_forget_ban
 from shardwright.modes.cluster.control.phases.refused_steps import TRIES
+from shardwright.modes.cluster.keep_observed_shards import with_fitted_silences
 from shardwright.modes.cluster.observed_copies import moved_slots, observed_copies
 from shardwright.modes.cluster.plan import plan, require_consent, still_settling
 from shardwright.modes.cluster.plan.announced_addresses import rivals_phase
@@ -132,6 +135,7 @@ def converge(topology: Topology, context: RunContext, *, saved_plan: SavedPlan |
     if differing or context.deep:  # that took some time
         first = await_views(topology, context)
     topology, state = refit(topology, first, context.transport)
+    topology = with_used_spares(topology, state, context.transport, context.allowed)
     state = wait_for_forget_ban(topology, state, context)
     _refuse_stale(saved_plan, topology, replace(state, differing=differing), context)
     with_defaults, known = restart_needs(topology, state, context.supervisor, context.transport)
@@ -259,27 +263,32 @@ def _absent(state: ClusterState, context: RunContext) -> bool:
     return not starts and not state.nodes and {s.reason for s in state.silences.values()} == {"refused"}
 
 
-def await_views(topology: Topology, context: RunContext, *, keeps_data: bool = True) -> ClusterState:
+def await_views(
+    topology: Topology, context: RunContext, *, keeps_data: bool = True, stopped: Collection[Seat] = ()
+) -> ClusterState:
     """Read the state of all nodes.
 
     Wait for nodes that start or load data, and for changes that the servers make by themselves.
 
     Such changes are: a failed primary's replica takes over, and the nodes notice that an identity is gone. The wait
     ends early if a node is silent for a reason that waiting does not solve; planning then reports it. Unless the caller
-    `keeps_data`, it does not wait for a replica to take over from a held primary.
+    `keeps_data`, it does not wait for a replica to take over from a held primary. Nor does it wait for spares,
+    or for servers that are known to be `stopped`.
     """
     wait = Wait(context.clock, START_LIMIT, 0.1, longest_pause=2.0, progress=context.progress, phase="answers")
     wait.work = work = ServerWork(context.transport, ())
     for _ in wait:
         state = read_state(topology, context.transport)
         context.keys.see(observed_copies(state))
-        detail = _awaited(state, wait.waited)
-        if not detail or (not keeps_data and not state.silences and held_above_copy(state)):
+        due = with_fitted_silences(topology, state)
+        due = replace(due, silences={seat: silence for seat, silence in due.silences.items() if seat not in stopped})
+        detail = _awaited(due, wait.waited)
+        if not detail or (not keeps_data and not due.silences and held_above_copy(state)):
             break
-        wait.limit = _answer_limit(state, context)
-        if state.silences:
+        wait.limit = _answer_limit(due, context)
+        if due.silences:
             context.extend_while_starting(wait)
-        work.seats = [*state.silences, *(seat for seat, view in state.views.items() if view.loading)]
+        work.seats = [*due.silences, *(seat for seat, view in state.views.items() if view.loading)]
         wait.tell(detail, len(state.nodes), len({*topology.nodes, *state.nodes}))
     return state
 

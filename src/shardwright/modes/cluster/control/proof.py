@@ -15,7 +15,7 @@ from shardwright.members.security.control.read_users import old_password_finding
 from shardwright.members.security.password_findings import standing_findings
 from shardwright.members.settings.control.monitor_clients import monitor_findings
 from shardwright.members.settings.restart_needs import outdated_findings
-from shardwright.model.plan import Phase, worded
+from shardwright.model.plan import Hazard, Phase, worded
 from shardwright.model.progress import reporting
 from shardwright.model.report import Finding, Report
 from shardwright.model.seat import Seat
@@ -43,11 +43,13 @@ class RunResult:
         report: the findings.
         outcome: the result of `converge`; None if the run was read-only.
         phases: the phases that were carried out.
+        postponed: see `Plan`.
     """
 
     report: Report
     outcome: Outcome | None = None
     phases: tuple[Phase, ...] = ()
+    postponed: tuple[Hazard, ...] = ()
 
     @property
     def changed(self) -> bool:

@@ -38,6 +38,7 @@ from shardwright.modes.cluster.control.observation.read_restart_needs import (
     outdated_by_view,
     restart_needs,
 )
+from shardwright.modes.cluster.control.observation.used_spares import with_used_spares
 from shardwright.modes.cluster.control.phases.carry_out import PhaseRunner
 from shardwright.modes.cluster.control.phases.wait import PhaseWait, not_whole
 from shardwright.modes.cluster.control.proof import RunResult, prove
@@ -48,6 +49,7 @@ from shardwright.modes.cluster.plan.fingerprint import Basis, basis
 from shardwright.modes.cluster.plan.refusals import refuse_replicas_without_keys
 from shardwright.modes.cluster.plan.rolling_restart import RollingRestart
 from shardwright.modes.cluster.shard_copies import leading_nodes
+from shardwright.modes.cluster.spares import stop_hazards
 from shardwright.modes.cluster.state import ClusterState
 from shardwright.modes.cluster.topology import Topology
 from shardwright.modes.cluster.wave_advice import with_wave_advice
@@ -98,6 +100,7 @@ def _foreseen(
     The supervisor reports which servers need a restart. Without one, only the servers' own views show it.
     """
     fitted, state = read_fitted_state(topology, transport)
+    fitted = with_used_spares(fitted, state, transport, context.allowed)
     differing = differing_replicas(state.links, replace(context, transport=transport), deep=context.deep)
     state = replace(state, differing=differing)
     basis_of = basis(fitted, state)
@@ -119,6 +122,7 @@ def _foreseen(
     made = with_buffer_hazards(made, state.views, state.data_of, fitted.settings, replace(context, transport=transport))
     made = with_clock_hazards(made, state.views)
     made = replace(made, phases=with_refreshes(phases, fitted, state), hazards=(*hazards, *made.hazards))
+    made = replace(made, postponed=stop_hazards(fitted, state))
     round_trip = 0.0 if made.empty else distance(state.nodes, transport, context.clock)
     cost = with_wave_advice(price_plan(made, state, transport, round_trip), own_plan, fitted, expected)
     return PlanPreview(made, cost, basis_of)
@@ -184,7 +188,7 @@ def _form_and_verify(
     comparison = None if context.record.words else outcome.comparison
     context.before_proof()
     report = prove(fitted, state, context, canary=canary, extra_findings=found, comparison=comparison)
-    return RunResult(report, outcome, outcome.phases)
+    return RunResult(report, outcome, outcome.phases, stop_hazards(fitted, state))
 
 
 def _admit(topology: Topology, context: RunContext, saved_plan: SavedPlan | None) -> bool:

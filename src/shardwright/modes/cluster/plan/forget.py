@@ -11,12 +11,13 @@ believe them fail for good. From a server that is down, clients turn to the othe
 from __future__ import annotations
 
 from collections.abc import Container
+from dataclasses import replace
 
 from shardwright.model.plan import Forget, Phase, Shutdown, Until, steps_of
 from shardwright.model.seat import Seat
 from shardwright.modes.cluster.observation import NodeView
 from shardwright.modes.cluster.plan.refusals import is_gone
-from shardwright.modes.cluster.spares import silent_spare
+from shardwright.modes.cluster.spares import keeps_running, silent_spare
 from shardwright.modes.cluster.state import ClusterState, StrangerState
 from shardwright.modes.cluster.survivors import is_displaced
 from shardwright.modes.cluster.topology import Topology
@@ -39,17 +40,23 @@ def forget_phase(topology: Topology, state: ClusterState, resets: Phase | None) 
             gone |= {(seat, stranger.id) for seat in stranger.known_by}
     silent = {stranger.id for stranger in state.strangers if may_return(state, stranger)}
     steps = tuple(Forget(seat, node_id, node_id in silent) for seat, node_id in sorted(gone) if seat in staying)
-    stops = tuple(map(Shutdown, _servers_to_stop(topology, state, emptied, forgets=bool(steps))))
+    # The addresses of spares are in no edit of cluster.yml, but applications may have them.
+    stops = tuple(
+        Shutdown(view.seat, view.at if view.seat.stays_as_spare else "")
+        for view in _servers_to_stop(topology, state, emptied, forgets=bool(steps))
+    )
     if stops:
         return Phase("stop and forget" if steps else "stop", (*stops, *steps), Until.FORGOTTEN, 30.0)
     return Phase("forget", steps, Until.FORGOTTEN, 30.0) if steps else None
 
 
-def _servers_to_stop(topology: Topology, state: ClusterState, emptied: Container[Seat], *, forgets: bool) -> list[Seat]:
-    """The spares that leave, and are empty and alone once the `emptied` ones are reset."""
-    seats = []
+def _servers_to_stop(
+    topology: Topology, state: ClusterState, emptied: Container[Seat], *, forgets: bool
+) -> list[NodeView]:
+    """The spares that don't keep running, and are empty and alone once the `emptied` ones are reset."""
+    views = []
     for seat in topology.spares:
-        if seat.stays_as_spare or seat.redirects:
+        if keeps_running(seat, topology, state) or seat.redirects:
             continue
         view = state.nodes[seat].view if seat in emptied else state.resting.get(seat)
         # Somebody else's service would start its server again, with the old passwords of its file.
@@ -57,10 +64,10 @@ def _servers_to_stop(topology: Topology, state: ClusterState, emptied: Container
             continue
         is_empty = not view.keys and not view.myself.slots
         # Without its supervisor, a server may come back, too. So it is then stopped only once, when it leaves.
-        stays_stopped = seat.leaving and seat in state.supervised
+        stays_stopped = not seat.shard and seat in state.supervised
         if seat in emptied or (is_empty and (forgets or stays_stopped)):
-            seats.append(seat)
-    return seats
+            views.append(replace(view, seat=seat))
+    return views
 
 
 def _has_our_service(view: NodeView) -> bool:

@@ -22,6 +22,7 @@ from shardwright.modes.cluster.observation import Health
 from shardwright.modes.cluster.plan.announced_addresses import rivals_phase
 from shardwright.modes.cluster.plan.open_slots import stranded_keys
 from shardwright.modes.cluster.replication_histories import lacks_keys
+from shardwright.modes.cluster.spares import counts_spares
 from shardwright.modes.cluster.state import ClusterState, Dispute, StrangerState
 from shardwright.modes.cluster.survivors import (
     heir_of,
@@ -138,7 +139,7 @@ def _has_stopped(state: ClusterState, stranger: StrangerState) -> bool:
     """Whether this node was leaving, and no longer listens. A run may have ended between its stop and the forgetting."""
     for seat, silence in state.absent.items():
         is_its_address = (silence.address, silence.port) == (stranger.address, stranger.port)
-        if is_its_address and not seat.stays_as_spare and silence.reason == "refused":
+        if is_its_address and silence.reason == "refused" and (not seat.stays_as_spare or counts_spares(state)):
             return not stranger.slots
     return False
 

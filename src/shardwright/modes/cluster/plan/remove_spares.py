@@ -4,7 +4,7 @@ This comes late, when spares own no slots and every shard has its copies without
 needs no step: it redirects clients as it is (see `modes.cluster.spares`). A replica is reset, because nothing else ends
 its replication on every engine, and then joins again without a shard.
 
-A spare that leaves redirects its clients for a while. It is reset before the others forget it, because a forgotten node
+A spare that stops redirects its clients for a while. It is reset before the others forget it, because a forgotten node
 that still knows the others would rejoin. The reset is *hard*: it gives the spare a new ID that no node knows. `forget`
 then stops the server, and removes the old ID.
 """
@@ -17,7 +17,7 @@ from shardwright.model.hazard_kind import HazardKind
 from shardwright.model.plan import Hazard, Meet, Phase, Reset, Until
 from shardwright.model.seat import Seat
 from shardwright.modes.cluster.observation import NodeView, Role
-from shardwright.modes.cluster.spares import is_listed, redirecting_spares
+from shardwright.modes.cluster.spares import is_listed, keeps_running, redirecting_spares
 from shardwright.modes.cluster.state import ClusterState, NodeState
 from shardwright.modes.cluster.topology import Topology
 
@@ -33,7 +33,7 @@ def remove_spares_phase(
     if not members or topology.down:
         return None, ()
     keys = {node.seat: 0 if node.seat in receiving else _keys(node) for node in members}
-    steps = tuple(Reset(node.seat, keys[node.seat], after_clients=not node.seat.stays_as_spare) for node in members)
+    steps = tuple(Reset(seat, keys[seat], after_clients=not keeps_running(seat, topology, state)) for seat in keys)
     hazards = tuple(
         Hazard(
             HazardKind.RESETS_NONEMPTY_NODE,
@@ -65,7 +65,7 @@ def spares_to_reset(topology: Topology, state: ClusterState, receiving: Containe
             continue
         is_drained = bool(node.slots) or seat in receiving
         is_empty_member = node.role is Role.PRIMARY and not _keys(node) and is_listed(seat, state)
-        if not seat.stays_as_spare or not (is_drained or is_empty_member):
+        if not keeps_running(seat, topology, state) or not (is_drained or is_empty_member):
             spares.append(node)
     return spares
 
@@ -78,7 +78,9 @@ def kept_spares(topology: Topology, state: ClusterState, receiving: Container[Se
     views = {**state.views, **state.resting}
     kept = {}
     for seat in topology.spares:
-        if seat.stays_as_spare and seat in views and (seat not in outside or _joins_again(views[seat], state)):
+        if seat not in views or not keeps_running(seat, topology, state):
+            continue
+        if seat not in outside or _joins_again(views[seat], state):
             kept[seat] = views[seat]
     return kept
 

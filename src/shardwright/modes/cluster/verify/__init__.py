@@ -15,7 +15,7 @@ from shardwright.members.settings.capacity_findings import client_limits
 from shardwright.members.settings.running_servers import failing_disks, running
 from shardwright.model.report import Finding, Report, Severity
 from shardwright.modes.cluster.shard_rows import shard_rows, slots_elsewhere, spare_rows
-from shardwright.modes.cluster.spares import redirecting_spares, view_without_hold
+from shardwright.modes.cluster.spares import idle_members, view_without_hold
 from shardwright.modes.cluster.state import ClusterState
 from shardwright.modes.cluster.topology import Topology
 from shardwright.modes.cluster.verify.balance import balance
@@ -44,7 +44,7 @@ def verify(topology: Topology, state: ClusterState, extra_findings: Iterable[Fin
         The report, with the most severe findings first. It is healthy if no finding is an error.
     """
     views = {seat: view for seat, view in state.views.items() if not seat.redirects}
-    for spare in redirecting_spares(topology, state):
+    for spare in idle_members(topology, state):
         views[spare] = view_without_hold(topology, views[spare])
     found = [
         *lost_shards(state),

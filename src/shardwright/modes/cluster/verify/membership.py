@@ -11,10 +11,12 @@ from shardwright.model.report import Finding, Severity
 from shardwright.model.wording import listed
 from shardwright.modes.cluster.domain_losses import owner_count, owners_gone, votes_missing
 from shardwright.modes.cluster.foreign_members import parting_hint, who_owns_slots
-from shardwright.modes.cluster.spares import redirecting_spares, silent_spare
+from shardwright.modes.cluster.spares import counts_spares, idle_members, silent_spare
 from shardwright.modes.cluster.state import ClusterState, StrangerState
 from shardwright.modes.cluster.survivors import heir_of
 from shardwright.modes.cluster.topology import Topology
+
+_FALSE_FAILOVER = "one broken link can make this engine replace a healthy primary, and lose its writes"
 
 
 def membership(topology: Topology, state: ClusterState) -> Iterator[Finding]:
@@ -116,15 +118,22 @@ def _unseen_spare(state: ClusterState, stranger: StrangerState) -> Finding | Non
         return None
     where = f"{stranger.address}:{stranger.port}"
     message = f"{where} is a member without slots that is not in cluster.yml, so it gets no new passwords or upgrades"
+    if counts_spares(state):
+        message += f", and {_FALSE_FAILOVER}"
     hint = f"stop that server; then  shardwright deploy {ENVIRONMENT}  forgets it"
     return Finding("unknown-member", Severity.WARNING, where, message, hint)
 
 
 def _spares(topology: Topology, state: ClusterState) -> Iterator[Finding]:
-    redirecting = redirecting_spares(topology, state)
+    idle = idle_members(topology, state)
+    must_stop = bool(topology.spares) and counts_spares(state)
     for node in topology.spares:
         seen = state.nodes.get(node)
-        if seen is not None and node not in redirecting and (seen.slots or not node.redirects):
+        if node in idle and must_stop:
+            message = f"the spare {node.name} is a member, so {_FALSE_FAILOVER}"
+            hint = f"shardwright deploy {ENVIRONMENT}  stops it"
+            yield Finding("spare-in-cluster", Severity.WARNING, node.name, message, hint)
+        elif seen is not None and node not in idle and (seen.slots or not node.redirects):
             message = (
                 f"cluster.yml does not need {node.name}, which is a {seen.role.value} with {len(seen.slots):,} slots"
             )
@@ -134,8 +143,9 @@ def _spares(topology: Topology, state: ClusterState) -> Iterator[Finding]:
         view = state.resting.get(node)
         if view is None or node.redirects:
             continue
-        if node.leaving:
-            message = f"{node.name} is leaving, but still answers as an empty cluster, so clients that know it may fail"
+        if node.leaving or (must_stop and node.stays_as_spare and (view.has_refused_clients or view.offset)):
+            what = "leaving" if node.leaving else "a spare"
+            message = f"{node.name} is {what}, but still answers as an empty cluster, so clients that know it may fail"
             hint = (
                 f"if a service of your own runs it, stop and disable that; otherwise: shardwright deploy {ENVIRONMENT}"
             )

@@ -10,7 +10,7 @@ from shardwright.model.option_words import DEPLOY_LINE, ENVIRONMENT
 from shardwright.model.report import Finding, Severity
 from shardwright.model.slots import SLOT_COUNT
 from shardwright.modes.cluster.observation import Role
-from shardwright.modes.cluster.spares import redirecting_spares
+from shardwright.modes.cluster.spares import idle_members
 from shardwright.modes.cluster.state import ClusterState
 from shardwright.modes.cluster.survivors import lost_owners
 from shardwright.modes.cluster.topology import Topology
@@ -68,7 +68,7 @@ def _owners(state: ClusterState) -> Iterator[Finding]:
 
 
 def _not_serving(topology: Topology, state: ClusterState) -> Iterator[Finding]:
-    for node in (*topology.nodes, *redirecting_spares(topology, state)):
+    for node in (*topology.nodes, *idle_members(topology, state)):
         seen = state.nodes.get(node)
         if seen is not None and not seen.view.cluster_ok:
             message = f"{node.name} reports that the cluster is not ok and refuses commands"

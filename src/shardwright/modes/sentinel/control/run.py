@@ -21,7 +21,7 @@ from shardwright.members.run_context import RunContext
 from shardwright.members.settings.control.module_data import refuse_module_removal
 from shardwright.members.settings.control.monitor_clients import monitor_findings
 from shardwright.members.settings.restart_needs import needs_rewrite, outdated_findings
-from shardwright.model.plan import Phase, Plan, worded
+from shardwright.model.plan import Hazard, Phase, Plan, worded
 from shardwright.model.price import Price
 from shardwright.model.progress import reporting
 from shardwright.model.report import Finding, Report
@@ -61,6 +61,7 @@ class RunResult:
     report: Report
     phases: tuple[Phase, ...] = ()
     fingerprint: str = ""
+    postponed: tuple[Hazard, ...] = ()
 
     @property
     def changed(self) -> bool:

@@ -196,6 +196,7 @@ def _running(
         logfile=site.spec.path_setting("logfile", port) if process.name == SERVER else "",
         reloads=process.reloads(home) if process.reloads is not None else None,
         socket=site.spec.path_setting("unixsocket", port) if process.name == SERVER else "",
+        may_be_spare=process.needs.has_spares,
     )
     return Running(process, home, instance)
 

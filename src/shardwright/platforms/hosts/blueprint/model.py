@@ -156,6 +156,7 @@ class Instance:
         reloads: None if only a restart gives it a new configuration.
         socket: the path of its Unix socket; empty if it has none.
         logfile: where a server writes its own lines instead, if `settings` says so.
+        may_be_spare: see `Needs.has_spares`.
     """
 
     seat: Seat
@@ -171,6 +172,7 @@ class Instance:
     reloads: Reloads | None = None
     socket: str = ""
     logfile: str = ""
+    may_be_spare: bool = False
 
     @property
     def name(self) -> str:

@@ -133,7 +133,10 @@ def changes(
             too.
         given_up: the processes that start although their directory has lost its mark.
     """
-    deferred = {} if settled else _deferred(blueprint, state)
+    deferred = _deferred(blueprint, state)
+    if settled:  # no run has switched a stopped spare
+        unswitched = {server.name for server in blueprint.servers if has_left(server, state)}
+        deferred = {name: value for name, value in deferred.items() if name in unswitched}
     files = tuple(_as_deferred(f, blueprint, deferred) for f in blueprint.files)
     files += tuple(_ways_back(blueprint, state))
     files += rotation_files(blueprint, state)

@@ -26,12 +26,12 @@ def is_running(instance: Instance, state: HostState, manager: ServiceManager) ->
 
 
 def has_left(instance: Instance, state: HostState) -> bool:
-    """Whether this process of a leaving host is no member any more. A start would only mislead its old clients.
+    """Whether this is a stopped spare, or a process that has left with its host. A start would only mislead old clients.
 
     A server that still has slots or peers in its files is started like any other, because it may have data to hand
     over. So is a Sentinel whose file still names a primary, because its vote may be needed.
     """
-    if not instance.seat.leaving:
+    if not instance.seat.leaving and not instance.may_be_spare:
         return False
     if instance.process != SERVER:
         return instance.name not in dict(state.saved_primaries)
