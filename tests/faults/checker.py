@@ -69,6 +69,8 @@ def await_shards(deployment):
 def _cluster_shards(deployment):
     views = {}
     for port in deployment.ports:
+        if not deployment.pid(port):
+            continue  # a stopped spare; if it is a member, the views of the others list it
         with Connection(port, deployment.password) as server:
             rows = [line.split() for line in server.call("CLUSTER", "NODES").splitlines()]
             if len(rows) > 1 and "cluster_state:ok" not in server.call("CLUSTER", "INFO"):

@@ -17,7 +17,7 @@ from tests.kit.loopback.servers import Server
 from tests.kit.loopback.slot_moves import (
     SHORT,
     assert_alone_and_empty,
-    assert_empty_and_redirecting,
+    assert_empty_spares,
     assert_no_slot_is_open,
     assert_nothing_lost,
     deploy_and_check,
@@ -76,7 +76,7 @@ def test_three_shards_become_four_and_three_again(tmp_path: Path, binary: Path) 
         assert_kept(made, pairs)
         with redis.RedisCluster("127.0.0.1", made.ports[0], password=password) as client:
             assert {key: client.strlen(key) for key in BIG} == BIG
-        assert_empty_and_redirecting(made, (6, 7))
+        assert_empty_spares(made, (6, 7))
 
 
 @releases("valkey-9.1", long=("redis-8.0", "redis-8.8"))
@@ -111,7 +111,7 @@ def test_replicas_are_added_and_taken_away(tmp_path: Path, binary: Path) -> None
         assert not made.converge().changed
         assert_nothing_lost(made, told)
         gone = {s.port for s in made.servers} - {port_of(n) for n in made.topology.nodes}
-        assert_empty_and_redirecting(made, [made.ports.index(port) for port in gone])
+        assert_empty_spares(made, [made.ports.index(port) for port in gone])
 
 
 def test_a_leaving_replica_stops_and_keeps_no_keys_on_its_disk(tmp_path: Path) -> None:

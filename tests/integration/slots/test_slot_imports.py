@@ -16,7 +16,7 @@ from tests.kit.loopback.servers import Server
 from tests.kit.loopback.slot_moves import (
     SHIFTED,
     SHORT,
-    assert_empty_and_redirecting,
+    assert_empty_spares,
     assert_nothing_lost,
     deploy_and_check,
     ends,
@@ -107,7 +107,7 @@ def test_keys_of_each_type_are_imported_and_given_back_while_a_client_writes(tmp
         assert not made.converge().changed
         assert_nothing_lost(made, told, least=20)
         assert_kept(made, pairs)
-        assert_empty_and_redirecting(made, (6, 7))
+        assert_empty_spares(made, (6, 7))
         copies = typed_keys()
         # Long streams travel as commands, which drop the pending entries of deleted messages.
         assert {key for key in originals if copies[key] != originals[key]} == {b"stream:medium", b"stream:large"}

@@ -154,7 +154,12 @@ def assert_nothing_lost(made: Lab, told: Told, index: int = 0, *, least: int = 1
     assert told.misread == []
 
 
-def assert_empty_and_redirecting(made: Lab, indices: Collection[int]) -> None:
+def assert_empty_spares(made: Lab, indices: Collection[int]) -> None:
+    """Those of Valkey redirect clients. Those of Redis have left, and still run only because no deploy has started them."""
+    if made.topology.product == "redis":
+        assert_alone_and_empty(made, indices)
+        assert not {made.ports[n] for n in indices} & {row["port"] for row in nodes_of(made[0]).values()}
+        return
     for n in indices:
         assert made[n].dbsize() == 0
         assert made[n].info("replication")["role"] == "master"
