@@ -3,6 +3,7 @@
 from typing import NamedTuple
 
 import pytest
+from tests.kit.fake_kubernetes.controllers import WITHOUT_SHELL
 from tests.kit.fake_kubernetes.judge import end_faults, judging_each_moment
 from tests.kit.fake_kubernetes.operations import IMAGE, MORE_MEMORY, ORPHAN, PASSWORD, UNDATED, with_all_parts
 from tests.kit.fake_kubernetes.runs import MODES, deployed
@@ -52,6 +53,7 @@ OBSTACLES = {
     "third-copy": Obstacle({"replicas": 2}, "sentinel-pod-changed", ("two-copies",)),
     "five-copies": Obstacle({"replicas": 4}, "sentinel-pod-changed", ("two-copies",)),
     "mistyped-image": Obstacle({"kubernetes": {"image": "valkye:9.1"}}, "image-unusable", ("standalone",)),
+    "exporter-without-shell": Obstacle({"exporter": {"image": WITHOUT_SHELL}}, "image-unusable", all_parts=True),
 }
 
 
@@ -137,6 +139,7 @@ def contents(deployment):
         "sentinel-to-shards-node",
         "two-copies-to-one-server-sentinel_objects",
         "cluster-no-tls-volume",
+        "sentinel-exporter-without-shell-volume",
         "standalone-other-ca-stateful_set",
     ],
 )

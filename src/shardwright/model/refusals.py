@@ -13,6 +13,7 @@ from shardwright.model.plan import Hazard
 _IN_PLACE = frozenset(
     {
         "hazard-not-allowed",
+        "image-unusable",
         "layout-changed",
         "mount-hides-data",
         "mount-in-use",

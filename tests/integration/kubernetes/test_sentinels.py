@@ -257,13 +257,15 @@ def test_a_drill_deletes_the_primary_by_force(ha: SentinelPods) -> None:
 
 
 @pytest.mark.long
-def test_a_wrong_sidecar_stops_at_one_replica_and_a_setting_is_rolled_out(ha: SentinelPods) -> None:
+def test_a_wrong_sidecar_restarts_no_pod_and_a_setting_is_rolled_out(ha: SentinelPods) -> None:
     ha.primary()
     old = ha.pods.uids()
     with no_write_lost(ha.client):
         ha.pods.write(*ALL, ("exporter: {", "exporter: {program: /missing, "))
         code, said = ha.pods.run("deploy")
-        assert (code, "/missing: not found" in said, len(old - ha.pods.uids())) == (5, True, 1), said
+        assert code == 5, said
+        assert "/missing: not found" in said
+        assert ha.pods.uids() == old
         ha.pods.write(*ALL, lines('settings: {databases: "8"}'))
         ha.deploy()
     assert not old & ha.pods.uids()

@@ -25,6 +25,10 @@ ENGINES = {
     "redis:7.2": ("redis", "7.2.7"),
 }
 """The images that the nodes can pull, with product and version."""
+WITHOUT_SHELL = "oliver006/redis_exporter:v1.97.0"
+"""Each other image of a sidecar has a shell and `_PROGRAMS`."""
+_PROGRAMS = ("/redis_exporter", "/usr/local/sbin/haproxy")
+_NO_SHELL = 'unable to start container process: exec: "sh": executable file not found in $PATH'
 _KEPT_CLASS = {"annotations": {"storageclass.kubernetes.io/is-default-class": "true"}, "name": "kept"}
 _SIDECARS = "/sidecars/etc/shardwright"
 """Where `Sandbox.files` has the files that only the containers of sidecars see."""
@@ -44,6 +48,7 @@ class FakeKubernetes:
 
     Attributes:
         crashing: the pods whose servers end at each start.
+        crashing_sidecars: the pods whose sidecars do that.
         only_limit: the only limit on memory that a new pod may have, as under a LimitRange; empty for any.
         sandboxes: by the name of the pod.
     """
@@ -53,6 +58,7 @@ class FakeKubernetes:
         self.clock = self.servers.clock
         self.api = FakeApi(self.clock)
         self.crashing: set[str] = set()
+        self.crashing_sidecars: set[str] = set()
         self.only_limit = ""
         self.sandboxes: dict[str, Sandbox] = {}
         self._volumes: dict[str, str] = {}
@@ -110,7 +116,7 @@ class FakeKubernetes:
             if not pod["spec"].get("nodeName"):
                 self._schedule(name, pod)
             elif pod["spec"]["nodeName"] in self._working_nodes:
-                self.api.change("Pod", name, {"status": self._run(name, pod)})
+                self.api.change("Pod", name, {"status": self._with_sidecars(name, pod, self._run(name, pod))})
         ready = [{"targetRef": {"name": name}} for name, pod in self.members.items() if is_ready(pod)]
         labels = {"kubernetes.io/service-name": "cache"}
         self.api.objects["EndpointSlice"]["cache"] = {"metadata": {"labels": labels}, "endpoints": ready}
@@ -254,6 +260,27 @@ class FakeKubernetes:
             affinity = {"nodeAffinity": {"required": {"nodeSelectorTerms": terms}}}
             api.put("PersistentVolume", {"metadata": {"name": volume}, "spec": affinity})
             api.change(CLAIM, f"data-{name}", {"spec": {"volumeName": volume}})
+
+    def _with_sidecars(self, name: str, pod: dict, status: dict) -> dict:
+        """Add the other containers to the status of a pod. If one of them does not run, the pod is not Ready."""
+        for container in pod["spec"]["containers"]:
+            if container is server_of(pod):
+                continue
+            if container["image"] == WITHOUT_SHELL:
+                end = {"reason": "StartError", "message": _NO_SHELL}
+            elif name in self.crashing_sidecars:
+                end = {"reason": "Error", "message": "it ends at each start"}
+            elif "shardwright/module-trial" in pod["metadata"]["labels"]:
+                missing = [word for word in container["command"] if word.startswith("/") and word not in _PROGRAMS]
+                end = {"message": f"sh: {missing[0]}: not found" if missing else "started:"}
+            else:
+                end = {}
+            own = {"name": container["name"], "imageID": "pulled", "state": {"running": {}}}
+            if end:
+                own |= {"state": {"waiting": {"reason": "CrashLoopBackOff"}}, "lastState": {"terminated": end}}
+                status["conditions"] = [{"type": "Ready", "status": "False"}]
+            status["containerStatuses"].append(own)
+        return status
 
     def _run(self, name: str, pod: dict) -> dict:
         """Start what does not run, and return the status of the pod."""

@@ -201,6 +201,7 @@ class Deployment:
         replacements = (
             (TlsConnector, "served", served),
             (outside, "_is_open", bool),
+            (outside, "excluded_address", lambda *_: ""),
             (PodSite, "outside_findings", lambda *_: ()),  # no client is outside; the judge checks the addresses
             (RealClock, "now", lambda _: clock.now()),
             (RealClock, "sleep", lambda _, seconds: clock.sleep(max(seconds, min(10 * seconds, 0.5)))),

@@ -2,13 +2,15 @@
 
 from __future__ import annotations
 
+import subprocess
+
 import kubernetes_validate
 import pytest
 import yaml
 from tests.kit.pods.pod_specs import SPEC, pods
 from tests.unit.kubernetes.deployments import environment
 
-from shardwright.platforms.kubernetes.trial_pod import image_set, trial_result, trial_set, waiting_set
+from shardwright.platforms.kubernetes.trial_pod import TriedSidecar, image_set, trial_result, trial_set, waiting_set
 
 IMAGE, EXPORTER = "docker.io/valkey/valkey:9.1", "example.org/exporter:1"
 SMALL = {"limits": {"memory": "64Mi"}}
@@ -77,6 +79,32 @@ def test_each_image_is_pulled_on_the_servers_node(trials):
     assert preferred["preference"] == {"matchFields": [{"key": "metadata.name", "operator": "In", "values": ["n1"]}]}
 
 
+@pytest.mark.parametrize(
+    ("script", "mode", "passes"),
+    [
+        ('#!/bin/sh\n[ "$1" = -version ] || exit 127', 0o755, True),
+        ("#!/bin/sh\necho unknown flag >&2; exit 2", 0o755, True),
+        pytest.param("#!/bin/sh\nexec sleep 60", 0o755, True, marks=pytest.mark.long),
+        ("#!/lib/another-libc.so", 0o755, False),
+        ("#!/bin/sh", 0o644, False),
+        (None, 0, False),
+    ],
+    ids=["works", "rejects the flag", "ignores the flag", "no loader", "not executable", "missing"],
+)
+def test_a_sidecar_fails_its_trial_only_if_the_shell_cannot_run_it(shard, tmp_path, script, mode, passes):
+    program, log = tmp_path / "the exporter", tmp_path / "log"
+    if script is not None:
+        program.write_text(script + "\n")
+        program.chmod(mode)
+    sidecars = [TriedSidecar("exporter", EXPORTER, str(program))]
+    trial = image_set(environment(SPEC).spec, "trial", shard["spec"]["template"], [EXPORTER], "n1", SMALL, sidecars)
+    _, container = trial["spec"]["template"]["spec"]["containers"]
+    command = [word.replace("$$", "$").replace("/dev/termination-log", str(log)) for word in container["command"]]
+    subprocess.run(command, timeout=30, check=True)
+    assert (log.read_text() == "started:\n") is passes
+    assert (str(program) in log.read_text()) is not passes
+
+
 def test_an_engine_is_copied_from_a_node_of_its_architecture(trials):
     assert trials["waiting"]["spec"]["template"]["spec"]["nodeSelector"] == {"kubernetes.io/arch": "arm64"}
 
@@ -92,6 +120,11 @@ def test_an_engine_is_copied_from_a_node_of_its_architecture(trials):
             "OOMKilled",
         ),
         ({"name": "server", "state": {"terminated": {"exitCode": 1}}}, "it ended"),
+        ({"name": "server", "state": {"waiting": {"message": "the name is reserved"}}}, ""),
+        (
+            {"name": "server", "state": {"waiting": {"message": "executable file `sh` not found"}}},
+            "executable file `sh` not found",
+        ),
     ],
 )
 def test_the_result_is_what_the_servers_container_said_last(status, result):

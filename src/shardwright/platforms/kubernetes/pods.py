@@ -75,6 +75,8 @@ _OWN_DEMANDS = re.compile("Insufficient|Too many pods|Pod's node affinity|anti-a
 _REFUSALS = {"volume-of-another": "VolumeOfAnother", "service-missing": "ServiceMissing"}
 """The reasons for the codes with which a pod refuses to start its server."""
 _ENGINE_IMAGE = re.compile(r"(^|/)(redis|valkey)(-cluster|-stack-server|-bundle)?([:@][^/]*)?$")
+NO_SHELL = re.compile(r'"sh": executable file not found|executable file `sh` not found')
+"""What runc and crun say of an image without a shell."""
 _MOUNT = re.compile(r"Mounting arguments:.* (?P<source>\S+) \S+\nOutput: (?P<output>.+)", re.DOTALL)
 
 
@@ -212,9 +214,9 @@ def container_statuses(pod: Object) -> list[Object]:
     return [*(status.get("initContainerStatuses") or ()), *(status.get("containerStatuses") or ())]
 
 
-def server_status(pod: Object) -> Object:
-    """The status of the server's container; empty if it has none yet."""
-    return next((one for one in container_statuses(pod) if one["name"] == SERVER), {})
+def server_status(pod: Object, name: str = SERVER) -> Object:
+    """The status of the server's container, or of that with this name; empty if it has none yet."""
+    return next((one for one in container_statuses(pod) if one["name"] == name), {})
 
 
 def last_end(status: Object) -> Object:
@@ -282,6 +284,8 @@ def _why(server: Object, status: Object) -> tuple[str, str]:
 
 def remedy(reason: str, words: str, namespace: str, pod: str) -> str:
     """What to do about a pod that does not run for this reason. `words` is the message of Kubernetes."""
+    if NO_SHELL.search(words):
+        return "name an image that has a shell, such as the -alpine tag of the exporter"
     if reason == "FailedScheduling" and "existing pods anti-affinity" in words:
         return _KEPT_APART
     if reason == "FailedScheduling" and _VOLUME_AFFINITY.search(words) and not _OWN_DEMANDS.search(words):

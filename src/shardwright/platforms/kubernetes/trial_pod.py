@@ -5,13 +5,14 @@ from __future__ import annotations
 import json
 from collections.abc import Mapping, Sequence
 from copy import deepcopy
+from dataclasses import dataclass
 from typing import Any
 
 from shardwright.engines import engine_of
 from shardwright.model.process import SERVER
 from shardwright.platforms.kubernetes.ownership import INSTANCE, MANAGED_BY, SHARD
 from shardwright.platforms.kubernetes.pod_names import pods_of
-from shardwright.platforms.kubernetes.pods import Object, last_end, server_status
+from shardwright.platforms.kubernetes.pods import NO_SHELL, Object, last_end, server_status
 from shardwright.platforms.kubernetes.template_changes import pull_policies
 from shardwright.platforms.module_trial import trial_script
 from shardwright.rendering import render
@@ -32,9 +33,32 @@ if ! has awk || ! has sed || ! {{ has bash || has busybox || has nc; }}; then
 fi
 sh -c "$1" sh /tmp && echo {STARTED} && "$2" -v
 """
+_TRY_SIDECAR = f"""\
+exec >>/dev/termination-log 2>&1
+if [ $# = 0 ]; then echo {STARTED} && exit; fi
+"$1" "$2" >/dev/null &
+program=$!
+(sleep 5 && kill "$program") >/dev/null 2>&1 &
+wait "$program"
+case $? in
+126 | 127) ;;
+*) echo {STARTED} >/dev/termination-log ;;
+esac
+"""
+"""Only the shell's codes for a program that it can't run count: a user's wrapper may reject the flag, or ignore it."""
+_VERSION_FLAGS = {"exporter": "-version", "haproxy": "-v"}
 _OUR_VOLUMES = ("config", "secret", "tls", "sidecars", "data")
 _OUR_CONTAINERS = ("hosts", "sentinel")
 _NOT_FOR_TRIAL = ("startupProbe", "livenessProbe", "readinessProbe", "lifecycle", "ports")
+
+
+@dataclass(frozen=True, slots=True)
+class TriedSidecar:
+    """A program beside the servers, with its section in `cluster.yml`. `program` is empty if a volume has it."""
+
+    section: str
+    image: str
+    program: str
 
 
 def trial_name(spec: ClusterSpec) -> str:
@@ -66,8 +90,9 @@ def image_set(
     images: Sequence[str],
     node: str,
     resources: Mapping[str, Any],
+    sidecars: Sequence[TriedSidecar] = (),
 ) -> dict[str, Any]:
-    """A StatefulSet with one pod that starts an empty server, and pulls `images`.
+    """A StatefulSet with one pod that starts an empty server, runs the programs of `sidecars`, and pulls `images`.
 
     It prefers the server's `node`, which then need not pull while the server is down. It has none of the user's volumes
     and init containers: the server may hold the former, and the latter may need its data.
@@ -83,8 +108,14 @@ def image_set(
     pod = manifest["spec"]["template"]["spec"]
     pod |= {"initContainers": [], "volumes": [{"name": "tmp", "emptyDir": {}}]}
     server, policies = pod["containers"][0], pull_policies(template)
+    for sidecar in sidecars:
+        words = [sidecar.program, _VERSION_FLAGS[sidecar.section]] if sidecar.program else []
+        command = [word.replace("$", "$$") for word in ("sh", "-c", _TRY_SIDECAR, "sh", *words)]
+        image_fields = {"image": sidecar.image, "imagePullPolicy": policies[sidecar.image]}
+        pod["containers"].append(server | image_fields | {"name": sidecar.section, "command": command})
+    started = [container["image"] for container in pod["containers"]]
     for number, image in enumerate(images):
-        if image != server["image"]:  # only the pull counts, so the image need not have that command
+        if image not in started:  # it is from a patch. Only the pull counts, so it need not have that command
             own = {"name": f"pull-{number}", "image": image, "imagePullPolicy": policies[image], "command": ["true"]}
             pod["containers"].append(server | own)
     on_node = {"matchFields": [{"key": "metadata.name", "operator": "In", "values": [node]}]}
@@ -147,8 +178,11 @@ def set_of_one(name: str, template: Object, own: dict[str, str], pod: Object) ->
     }
 
 
-def trial_result(pod: Mapping[str, Any]) -> str:
-    """The termination message of the trial; empty while it has not ended."""
-    if ended := last_end(server_status(pod)):
+def trial_result(pod: Mapping[str, Any], container: str = SERVER) -> str:
+    """The termination message of a container of the trial; empty while it has not ended."""
+    status = server_status(pod, container)
+    if ended := last_end(status):
         return " ".join(str(ended.get("message", "")).split()) or str(ended.get("reason", "it ended"))
-    return ""
+    # Some runtimes look for the command before they create the container, which then never ends.
+    message: str = status.get("state", {}).get("waiting", {}).get("message", "")
+    return message if NO_SHELL.search(message) else ""

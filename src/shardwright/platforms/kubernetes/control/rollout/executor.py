@@ -83,7 +83,7 @@ class RolloutRun:
                 end_disk_pods(api, clock, spec.name)
             writer.note(fence(api, snapshot.lost))
             writer.note(prepare_nodes())
-            self.findings += try_images(api, clock, spec, rollout.blueprint.first, snapshot.pods, writer.progress)
+            self.findings += try_images(api, clock, rollout, writer.progress)
             self.findings += try_modules(api, clock, spec, rollout.changes, writer.progress)
             self._pending = rollout.pending_files(maxmemories)
             self._unwritten = self._first_changes()

@@ -1,35 +1,58 @@
 """Tries new images and modules in a pod of their own, before the members get a new template.
 
-Images are tried only for a server without a replica. Elsewhere, the first replica that restarts is the trial. A namespace
-without room for the pod gets a warning, because a refusal would block each of its upgrades.
+The engine's image is tried only for a server without a replica. Elsewhere, the first replica that restarts is the trial.
+Sidecars are tried everywhere. A namespace without room for the pod gets a warning, because a refusal would block each of
+its upgrades.
 """
 
 from __future__ import annotations
 
+import re
+import shlex
+from base64 import b64decode
 from collections import Counter
-from collections.abc import Mapping, Sequence
+from collections.abc import Collection, Sequence
 from contextlib import ExitStack
 from typing import Any
 from uuid import uuid4
 
 from shardwright.engines import Version, blocked, engine_of, identify_binary
 from shardwright.errors import ApplyError, PlanError, ShardwrightError
+from shardwright.model.process import SERVER
 from shardwright.model.progress import Progress, reporting
 from shardwright.model.report import Finding, Severity
+from shardwright.platforms.kubernetes.containers import sidecar_secret
 from shardwright.platforms.kubernetes.control.client.api import Api, Object, Status
 from shardwright.platforms.kubernetes.control.client.port_forward import PodStreams
 from shardwright.platforms.kubernetes.control.pods.trial_sets import START_LIMIT, end_trials, running_trial, watch_trial
 from shardwright.platforms.kubernetes.control.rollout.outdated_pods import read_templates
 from shardwright.platforms.kubernetes.image_change import rejected_by_version
-from shardwright.platforms.kubernetes.manifests import Manifest
 from shardwright.platforms.kubernetes.object_changes import ObjectChange
+from shardwright.platforms.kubernetes.plan import Rollout
 from shardwright.platforms.kubernetes.pod_names import is_serverless, pods_of, set_name
-from shardwright.platforms.kubernetes.pods import HOPELESS, PodState, last_warnings, pod_state, remedy, server_container
+from shardwright.platforms.kubernetes.pods import (
+    HOPELESS,
+    NO_SHELL,
+    PodState,
+    last_warnings,
+    pod_state,
+    remedy,
+    server_container,
+)
 from shardwright.platforms.kubernetes.template_changes import new_images
-from shardwright.platforms.kubernetes.trial_pod import LOADED, STARTED, image_set, trial_name, trial_result, trial_set
+from shardwright.platforms.kubernetes.trial_pod import (
+    LOADED,
+    STARTED,
+    TriedSidecar,
+    image_set,
+    trial_name,
+    trial_result,
+    trial_set,
+)
 from shardwright.platforms.module_trial import HINT
 from shardwright.ports import Clock
 from shardwright.spec.model import ClusterSpec
+from shardwright.spec.model.sidecars import IMAGES
 from shardwright.spec.text.yaml_lines import read_yaml
 from shardwright.waiting import Wait
 
@@ -44,57 +67,114 @@ class _NoRoom(Exception):
     """The trial's pod was not created, or has found no node."""
 
 
-def try_images(
-    api: Api,
-    clock: Clock,
-    spec: ClusterSpec,
-    manifests: Sequence[Manifest],
-    pods: Mapping[str, PodState],
-    progress: Progress,
-) -> tuple[Finding, ...]:
-    """Try the images that the only server of a shard is to get. Returns a warning if there is no room for that.
+def try_images(api: Api, clock: Clock, rollout: Rollout, progress: Progress) -> tuple[Finding, ...]:
+    """Try new sidecars, and the images that the only server of a shard is to get. Warns if there is no room for that.
 
     Raises:
         ApplyError: ``image-unusable``.
         PlanError: its version can't take the data or the settings.
     """
+    spec = rollout.blueprint.spec
     # A server that is down has nothing to lose, and the image may repair it.
-    serving = Counter(pod.shard for pod in pods.values() if pod.answers and not pod.serverless)
-    if 1 not in serving.values():
+    servers = [pod for pod in rollout.snapshot.pods.values() if pod.answers and not pod.serverless]
+    serving = Counter(pod.shard for pod in servers)
+    if 1 not in serving.values() and not (servers and (spec.exporter or spec.haproxy)):
         return ()
     end_trials(api, spec.name, _prefix(spec))
-    sets = {one.name: one.text for one in manifests if one.kind == "StatefulSet"}
-    templates = read_templates(api, spec.name)
-    for pod in pods.values():
-        name = set_name(spec.name, pod.shard)
-        if name not in sets or not pod.answers or serving[pod.shard] != 1:
+    sets = {one.name: one.text for one in rollout.blueprint.first if one.kind == "StatefulSet"}
+    templates = read_templates(api, spec.name) if 1 in serving.values() else rollout.snapshot.templates
+    new_programs = _new_programs(api, rollout)
+    one_of_each_shard = {pod.shard: pod for pod in servers}
+    # The servers without a replica come first, because more is tried for them.
+    for pod in sorted(one_of_each_shard.values(), key=lambda pod: serving[pod.shard]):
+        name, is_alone = set_name(spec.name, pod.shard), serving[pod.shard] == 1
+        is_written = any(change.manifest.name == name for change in rollout.changes)
+        if name not in sets or not (is_alone or is_written or new_programs):
             continue
         stateful_set: Any = read_yaml(sets[name], spec=False).data
         template = stateful_set["spec"]["template"]
-        # Not the pod itself: webhooks may have rewritten its images.
-        old = templates.get(pod.revision) or (api.get("StatefulSet", name) or stateful_set)["spec"]["template"]
-        if images := new_images(old, template):
+        old = rollout.snapshot.sets.get(name, stateful_set)["spec"]["template"]
+        if is_alone or name not in rollout.snapshot.sets:  # not the pod itself: webhooks may have rewritten its images
+            old = templates.get(pod.revision, old)
+        images = new_images(old, template)
+        sidecars = _new_sidecars(rollout, old, template, new_programs)
+        if sidecars or (images and is_alone):
             with reporting(progress, "try the image") as phase:
                 try:
-                    _judge_image(api, spec, pod, _run_images(api, clock, spec, template, images, pod.node))
+                    trial = _run_images(api, clock, spec, template, images, sidecars, pod.node)
                 except _NoRoom as obstacle:
                     phase.result = "skipped, because the trial pod did not run"
                     message = f"the new image was not tried before {pod.name} got it: {obstacle}"
                     hint = "leave room for one more small pod"
                     return (Finding("image-untried", Severity.WARNING, spec.name, message, hint),)
+                if is_alone:
+                    _judge_image(api, spec, pod, trial_result(trial))
+                for sidecar in sidecars:
+                    _judge_sidecar(sidecar, trial_result(trial, sidecar.section))
             break  # all shards have the same images
     return ()
 
 
-def _run_images(api: Api, clock: Clock, spec: ClusterSpec, template: Object, images: Sequence[str], node: str) -> str:
+def _programs(spec: ClusterSpec) -> dict[str, str]:
+    """The program of each sidecar, by its section in `cluster.yml`."""
+    sections = {"exporter": spec.exporter, "haproxy": spec.haproxy}
+    return {section: sidecar.program for section, sidecar in sections.items() if sidecar}
+
+
+def _new_programs(api: Api, rollout: Rollout) -> list[str]:
+    """The sections whose program no deployed script starts. Only those scripts name it, and no template."""
+    spec = rollout.blueprint.spec
+    name = sidecar_secret(spec.name)
+    if not any(str(change.manifest) == f"Secret {name}" for change in rollout.changes):
+        return []
+    # Without that Secret, either the containers are new, or it has to come back without delay.
+    if (secret := api.get("Secret", name)) is None:
+        return []
+    scripts = "\n".join(b64decode(text).decode() for text in (secret.get("data") or {}).values())
+    sections = []
+    for section, program in _programs(spec).items():
+        if not re.search(rf"^(exec |program=){re.escape(shlex.quote(program))}\s", scripts, re.MULTILINE):
+            sections.append(section)
+    return sections
+
+
+def _new_sidecars(rollout: Rollout, old: Object, template: Object, new_programs: Collection[str]) -> list[TriedSidecar]:
+    """The sidecars of a template that have a new program, or another image than in the `old` one."""
+    old_images = {container["name"]: container["image"] for container in old["spec"]["containers"]}
+    containers = {container["name"]: container for container in template["spec"]["containers"]}
+    programs = _programs(rollout.blueprint.spec)
+    sidecars = {}
+    for process in rollout.blueprint.processes:
+        section, container = process.program, containers.get(process.name)
+        if not process.sidecar or container is None:
+            continue
+        if container["image"] != old_images.get(process.name) or section in new_programs:
+            program = programs[section]
+            # A patch may bring it on a volume, which the trial lacks.
+            directories = [mount["mountPath"].rstrip("/") for mount in container["volumeMounts"]]
+            is_mounted = any(f"{program}/".startswith(f"{directory}/") for directory in directories)
+            sidecars[section] = TriedSidecar(section, container["image"], "" if is_mounted else program)
+    return [*sidecars.values()]
+
+
+def _run_images(
+    api: Api,
+    clock: Clock,
+    spec: ClusterSpec,
+    template: Object,
+    images: Sequence[str],
+    sidecars: Sequence[TriedSidecar],
+    node: str,
+) -> Object:
+    """Returns the pod of the trial, when all its containers have a result."""
     obstacles = []
     # A LimitRange or a quota may ask for more than a small pod has.
     for resources in (_SMALL, server_container(template).get("resources") or {}):
         name = _prefix(spec) + uuid4().hex[:6]
-        manifest = image_set(spec, name, template, images, node, resources)
+        manifest = image_set(spec, name, template, images, node, resources, sidecars)
         try:
             with running_trial(api, manifest) as owner:
-                return _await_images(api, clock, spec, name, owner)
+                return _await_images(api, clock, spec, name, owner, [SERVER, *(one.section for one in sidecars)])
         except (Status, _NoRoom) as obstacle:
             obstacles.append(str(obstacle))
     if any(image in obstacles[0] for image in images):  # a policy would turn down the server's pod, too
@@ -102,7 +182,7 @@ def _run_images(api: Api, clock: Clock, spec: ClusterSpec, template: Object, ima
     raise _NoRoom(obstacles[0])
 
 
-def _await_images(api: Api, clock: Clock, spec: ClusterSpec, name: str, owner: str) -> str:
+def _await_images(api: Api, clock: Clock, spec: ClusterSpec, name: str, owner: str, tried: Collection[str]) -> Object:
     wait = Wait(clock, 2 * START_LIMIT, pause=0.3, longest_pause=1.0)
     pod = None
     for found in watch_trial(api, wait, spec.name, owner):
@@ -119,12 +199,34 @@ def _await_images(api: Api, clock: Clock, spec: ClusterSpec, name: str, owner: s
             if "Image" in reason and (reason in HOPELESS or wait.waited > PULL_PATIENCE):
                 hint = f"{_CORRECT}; or {remedy(reason, words, api.namespace, pod.name)}"
                 raise _unusable(f"{reason}: {words}, on node {pod.node}", hint)
-        if (result := trial_result(found)) and all(container.get("imageID") for container in containers):
-            return result
+        are_pulled = all(container.get("imageID") or container["name"] in tried for container in containers)
+        if are_pulled and all(trial_result(found, container) for container in tried):
+            return found
     if pod is None or not pod.node:
         raise _NoRoom(pod.words if pod is not None else "Kubernetes has not created its pod")
     text = f"its pod has not run after {wait.waited:.0f} s on node {pod.node}: {pod.words or 'it still starts'}"
     raise _unusable(text, f"see  kubectl events -n {api.namespace}; then deploy again")
+
+
+def _judge_sidecar(sidecar: TriedSidecar, result: str) -> None:
+    if result == STARTED:
+        return
+    section, image = sidecar.section, sidecar.image
+    if NO_SHELL.search(result):
+        why = f"{image} has no shell, which the pods need to start the {section}"
+        raise _unusable(why, f"name an image with a shell in {section}.image, such as {_with_shell(sidecar)}")
+    hint = f"set {section}.program to the path of the program in that image, or correct {section}.image"
+    raise _unusable(f"{image} can't start the {section}: {result}", hint)
+
+
+def _with_shell(sidecar: TriedSidecar) -> str:
+    """The `-alpine` tag of an official image, also in a mirror. For any other image, the official one."""
+    official = IMAGES[sidecar.section][0]
+    path, slash, last = sidecar.image.partition("@")[0].rpartition("/")
+    name, _, tag = last.partition(":")
+    if name != official.rpartition("/")[2].partition(":")[0] or "alpine" in tag:
+        return official
+    return f"{path}{slash}{name}:{'alpine' if tag in ('', 'latest') else f'{tag}-alpine'}"
 
 
 def _judge_image(api: Api, spec: ClusterSpec, pod: PodState, result: str) -> None:
