@@ -1,5 +1,6 @@
 """Upgrades that nobody watches restart only what they must. The judges are kubectl and redis-py."""
 
+import platform
 import re
 import secrets
 
@@ -10,6 +11,8 @@ from tests.kit.pods.reconciling import reconciler_of
 from tests.kit.pods.sentinel_pods import MODE, import_programs, no_write_lost
 from tests.kit.projects.environments import ROOT
 from tests.kit.waiting import wait_for
+
+from shardwright.platforms.kubernetes.oci_archive import Entry, image
 
 pytestmark = [pytest.mark.kubernetes, pytest.mark.timeout(900)]
 STANDALONE = (MODE[0], "mode: standalone")
@@ -59,10 +62,22 @@ def roll(reconciler):
 
 
 def another_tag(pods):
-    image = f"{pods.image}-next"
+    name = f"{pods.image}-next"
     for node in pods.lab.nodes:
-        node.exec("ctr", "--namespace=k8s.io", "images", "tag", "--force", pods.image, image)
-    return image
+        node.exec("ctr", "--namespace=k8s.io", "images", "tag", "--force", pods.image, name)
+    return name
+
+
+def exporter(name):
+    return "engine:", f'exporter: {{image: "{name}"}}\nengine:'
+
+
+def import_without_shell(pods):
+    """An image with only one file, like the exporter's plain tags."""
+    name, archive = "docker.io/local/redis_exporter:v1", pods.directory / "scratch.tar"
+    archive.write_bytes(image(platform.machine(), [Entry("redis_exporter", 0o755, b"")], {}).archive(name))
+    pods.lab.import_image(archive)
+    return name
 
 
 def contents(pods):
@@ -78,9 +93,33 @@ def test_neither_a_label_nor_a_mistyped_image_stops_the_only_server(pods):
     pods.write(STANDALONE, (pods.image, MISTYPED))
     assert "[image-unusable]" in run(pods, "deploy", RESTART, code=5)
     assert MISTYPED not in pods.kubectl("get", "statefulsets", "--output=json")
+    pods.write(STANDALONE, exporter(import_without_shell(pods)))
+    assert "docker.io/local/redis_exporter:v1-alpine" in run(pods, "deploy", RESTART, code=5)
+    assert pods.endpoints() == {"cache-server-0"}
     pods.write(STANDALONE, field("labels: {version: b}"))
     run(pods, "deploy")
     assert selected(pods, "version=b") == before
+
+
+@pytest.mark.long
+def test_the_reconciler_gives_a_sidecar_that_crashes_to_one_pod_and_leaves_that_alone(pods):
+    crashing = "docker.io/local/crashing:1"
+    import_programs(pods.lab, pods.directory, crashing, {"/redis_exporter": "/usr/bin/false"})
+    pods.write(MODE)
+    with reconciler_of(pods) as reconciler:
+        reconciler.start()
+        reconciler.until_phase("Proved")
+        before = pods.uids()
+        upgrade(reconciler, "Failed", MODE, exporter(crashing))
+        after, failures = pods.uids(), reconciler.deploys("failed")
+        assert len(before - after) == 1
+        reconciler.until(lambda: reconciler.deploys("failed") >= failures + 3, "three more deploys", limit=400)
+        assert pods.uids() == after
+        assert len(pods.endpoints()) == 2
+        assert "-exporter does not run" in reconciler.status()["message"]
+
+        upgrade(reconciler, "Proved", MODE)
+        assert len(before & pods.uids()) == 2
 
 
 @pytest.mark.long

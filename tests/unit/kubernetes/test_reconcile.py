@@ -71,14 +71,34 @@ def test_a_drain_delays_a_deploy_for_a_limited_time_but_not_that_of_a_new_spec()
 def test_it_backs_off_until_the_spec_changes_or_the_pods_recover():
     schedule, now, pauses = proved(), 1000, []
     for attempt in range(9):
-        schedule.failed(now, "v1", pods(0, role="", ready=False))
+        schedule.failed(now, "v1", pods(0), pods(0, role="", ready=False))
         then, why = first_deploy(schedule, lambda _, uid=str(attempt): pods(0, role="", ready=False, uid=uid), now)
         pauses.append(then - now)
         now = then
     assert (pauses, why) == ([5, 10, 20, 40, 80, 160, 300, 300, 300], Reason.RETRY)
-    schedule.failed(now, "v1", pods(0, role="", ready=False))
+    schedule.failed(now, "v1", pods(0), pods(0, role="", ready=False))
     assert schedule.reason(now, "v2", pods(0, role="", ready=False)) is Reason.INPUTS
     assert schedule.reason(now + 8, "v1", pods(now)) is Reason.PODS
+
+
+def test_a_pod_that_each_failed_deploy_replaces_does_not_end_the_backoff():
+    schedule, now, pauses = proved(), 1000, []
+    for attempt in range(8):
+        uid = f"new-{attempt}"
+        schedule.failed(now, "v1", pods(0, uid=f"new-{attempt - 1}"), pods(now, uid=uid, role="copying", ready=False))
+        linked = pods(now, uid=uid, ready=False)
+        then, _ = first_deploy(schedule, lambda _, linked=linked: linked, now)
+        pauses.append(then - now)
+        now = then
+    assert pauses == [8, 10, 20, 40, 80, 160, 300, 300]
+
+
+def test_an_empty_server_joins_at_once_beside_an_edit_that_has_long_been_refused():
+    schedule = proved()
+    for _ in range(9):
+        schedule.failed(1000, "v2", pods(0), pods(0))
+    empty = pods(1010, uid="new", role="primary", ready=False)
+    assert first_deploy(schedule, lambda _: empty, 1010, inputs="v2") == (1012, Reason.PODS)
 
 
 def test_a_deploy_that_gave_way_is_made_up_for():
@@ -145,7 +165,7 @@ def test_a_new_template_starts_one_deploy_when_the_pods_are_quiet():
     schedule.revisions = frozenset({"a-2"})
     assert first_deploy(schedule, lambda _: pods(0), start=20) == (20, Reason.TEMPLATE)
     assert first_deploy(schedule, lambda _: pods(19), start=20) == (27, Reason.TEMPLATE)
-    schedule.failed(30, "v1", pods(0))
+    schedule.failed(30, "v1", pods(0), pods(0))
     assert first_deploy(schedule, lambda _: pods(0), start=30) == (35, Reason.RETRY)
 
 

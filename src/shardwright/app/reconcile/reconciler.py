@@ -263,7 +263,7 @@ class Reconciler:
             self._schedule.proved(self.clock.now(), inputs, ending.pods)
             self._schedule.looked(began)
         else:
-            self._schedule.failed(self.clock.now(), inputs, self._observer.members or Members())
+            self._schedule.failed(self.clock.now(), inputs, before, self._observer.members or Members())
         return self._reporter.ended(status, version, ending, consents)
 
     def _attempt(self, version: str, consents: Consents, quiet: Members | None) -> Deployed:

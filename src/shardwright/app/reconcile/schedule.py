@@ -98,6 +98,7 @@ class Schedule:
         pods: the pods that it has judged; None before the first one.
         ended: when it ended.
         failures: how many deploys in a row have failed.
+        failed_restarts: how many of the last of those in a row have replaced pods.
         not_before: no deploy starts before this time.
         second_look: when a deploy has to confirm an earlier one; infinite if none has to.
         has_room: whether a node has opened since the last proof, while the pods are less spread than they were.
@@ -110,6 +111,7 @@ class Schedule:
     pods: frozenset[Member] | None = None
     ended: float = 0.0
     failures: int = 0
+    failed_restarts: int = 0
     not_before: float = 0.0
     second_look: float = math.inf
     has_room: bool = False
@@ -130,6 +132,9 @@ class Schedule:
             return None
         # A pod that keeps crashing changes all the time, and must not end the backoff.
         promising = not self.failures or members.quiet_needed < QUIET_OTHERWISE
+        # Nor must a pod that a failed deploy has replaced, and that settles afterwards.
+        if self.failed_restarts and now < self.ended + _backoff(self.failed_restarts):
+            promising = False
         seen_since = self.pods is None or now - self.ended >= CATCHING_UP
         has_changed = self.pods is None or _without_starts(members.pods) != _without_starts(self.pods)
         if has_changed and promising and seen_since:
@@ -145,15 +150,12 @@ class Schedule:
     @property
     def pause(self) -> float:
         """Seconds from the end of the last deploy to the next one, if nothing changes."""
-        if not self.failures:
-            return self.interval
-        doublings = min(self.failures - 1, 16)
-        return float(min(FIRST_BACKOFF * 2**doublings, LONGEST_BACKOFF))
+        return _backoff(self.failures) if self.failures else self.interval
 
     def proved(self, now: float, inputs: Hashable, pods: frozenset[Member]) -> None:
         """Note a proof of these pods."""
         self.inputs, self.pods, self.ended, self.failures = inputs, pods, now, 0
-        self.has_room, self.tried_revisions = False, self.revisions
+        self.has_room, self.tried_revisions, self.failed_restarts = False, self.revisions, 0
 
     def look_again(self, at: float) -> None:
         """Note that a deploy has to start at this time, whatever runs before it."""
@@ -164,15 +166,24 @@ class Schedule:
         if began >= self.second_look:
             self.second_look = math.inf
 
-    def failed(self, now: float, inputs: Hashable, after: Members) -> None:
-        """Note a failure. What the deploy itself did to the pods does not start the next one."""
-        self.failures = self.failures + 1 if inputs == self.inputs else 1
+    def failed(self, now: float, inputs: Hashable, before: Members, after: Members) -> None:
+        """Note a failure, and the pods before and after. What the deploy did to them does not start the next one."""
+        if inputs != self.inputs:
+            self.failures = self.failed_restarts = 0
+        self.failures += 1
+        has_replaced_pods = bool({pod.uid for pod in before.pods} - {pod.uid for pod in after.pods})
+        self.failed_restarts = self.failed_restarts + 1 if has_replaced_pods else 0
         self.inputs, self.pods, self.ended = inputs, after.pods, now
         self.tried_revisions = self.revisions
 
     def postponed(self, now: float) -> None:
         """Note a deploy that gave way to another run, or to pods that were still changing."""
         self.pods, self.not_before = None, now + FIRST_BACKOFF
+
+
+def _backoff(failures: int) -> float:
+    doublings = min(failures - 1, 16)
+    return float(min(FIRST_BACKOFF * 2**doublings, LONGEST_BACKOFF))
 
 
 def wanted_roles(pods: frozenset[Member]) -> dict[str, str]:

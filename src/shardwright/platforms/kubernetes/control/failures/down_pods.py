@@ -1,8 +1,10 @@
-"""The pods that a run may skip, and the two annotations that this needs.
+"""The pods that a run may skip, and the annotations that tell what runs have done to pods.
 
 `RESTARTING` is on a StatefulSet from the restart of a pod until a run sees that pod Ready. Such a pod is never skipped:
 a bad image would otherwise take down one more pod with each deploy. `SKIPPED` names the node on which a skipped pod may
 still run. It outlives that pod: a kubelet that has just come back gives the next one the old Secret, from its cache.
+`RENEWED` names the revision with which a pod was made again for a stopped sidecar. It stays, also after a proof: a sidecar
+may end again and again.
 """
 
 from __future__ import annotations
@@ -18,7 +20,7 @@ from shardwright.platforms.kubernetes.control.own_objects import read_objects
 from shardwright.platforms.kubernetes.control.pods.watch_pods import PodWait
 from shardwright.platforms.kubernetes.pods import PodState
 
-RESTARTING, SKIPPED = "shardwright/restarting-", "shardwright/skipped-"
+RESTARTING, SKIPPED, RENEWED = "shardwright/restarting-", "shardwright/skipped-", "shardwright/renewed-"
 """The ordinal of the pod follows."""
 
 
@@ -81,6 +83,19 @@ def unfinished_restarts(api: Api, cluster: str) -> set[str]:
     return {*_marks(read_objects(api, "StatefulSet", cluster), RESTARTING)}
 
 
+def mark_renewed(api: Api, name: str, revision: str) -> None:
+    """Call this before a pod with a stopped sidecar is deleted. `revision` is that of the next pod."""
+    _mark(api, RENEWED, name, revision)
+
+
+def left_to_kubelet(api: Api, cluster: str, pods: Iterable[PodState]) -> set[str]:
+    """Those of these pods for which a stopped sidecar is no reason to restart: a new pod has not helped."""
+    stopped = [pod for pod in pods if pod.stopped]
+    sets = read_objects(api, "StatefulSet", cluster) if stopped else ()
+    restarting, renewed_with = _marks(sets, RESTARTING), _marks(sets, RENEWED)
+    return {pod.name for pod in stopped if pod.name in restarting or renewed_with.get(pod.name) == pod.revision}
+
+
 def remove_old_marks(api: Api, cluster: str, ready: Iterable[PodState]) -> None:
     """These pods have survived their restart, and some may have left the node on which they were skipped."""
     sets = read_objects(api, "StatefulSet", cluster)
@@ -94,10 +109,14 @@ def remove_old_marks(api: Api, cluster: str, ready: Iterable[PodState]) -> None:
 
 def unfinished_restart_text(namespace: str, name: str) -> str:
     """Why this pod is not skipped, and what to do."""
+    return f"{name} is not skipped: it has been down since a run restarted it, and {same_fate_text(namespace, name)}"
+
+
+def same_fate_text(namespace: str, name: str) -> str:
+    """Why one of the `unfinished_restarts` holds up other restarts, and what to do."""
     stateful_set, _, ordinal = name.rpartition("-")
     return (
-        f"{name} is not skipped: it has been down since a run restarted it, and the next pod could fail in the same "
-        "way. Undo that change; or, if it is not the cause:  "
+        "the next pod could fail in the same way. Undo that change; or, if it is not the cause:  "
         f"kubectl annotate -n {namespace} statefulset {stateful_set} {RESTARTING}{ordinal}-"
     )
 

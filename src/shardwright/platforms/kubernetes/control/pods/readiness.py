@@ -17,7 +17,7 @@ from shardwright.platforms.kubernetes.control.client.api import SECONDS, Api, if
 from shardwright.platforms.kubernetes.control.pods.refresh_files import Output
 from shardwright.platforms.kubernetes.control.pods.watch_pods import PodWait, read_pods
 from shardwright.platforms.kubernetes.manifests import LINGER
-from shardwright.platforms.kubernetes.pods import POD_SCRIPT, PodState, last_warnings
+from shardwright.platforms.kubernetes.pods import NO_SHELL, POD_SCRIPT, PodState, last_warnings, remedy
 from shardwright.waiting import Wait
 
 LIMIT = 60.0
@@ -61,6 +61,12 @@ def unready_findings(api: Api, unready: Collection[PodState]) -> Iterator[Findin
         words = " ".join("; ".join(filter(None, reasons)).split()) or "no details"
         text = f"pod {pod.name} is not Ready, so the Service sends no clients to it: {words}"
         hint = f"kubectl describe pod -n {api.namespace} {pod.name}"
+        if pod.stopped and not pod.leaving:
+            sidecar = pod.stopped[0]
+            if NO_SHELL.search(sidecar.words):
+                hint = remedy(sidecar.reason, sidecar.words, api.namespace, pod.name)
+            elif sidecar.reason == "CrashLoopBackOff":
+                hint = f"kubectl logs -n {api.namespace} {pod.name} -c {sidecar.name}"
         if "no member" in probe:
             hint = f"shardwright deploy {ENVIRONMENT}  adds it"
         yield Finding("pod-not-ready", Severity.ERROR, pod.name, text, hint)

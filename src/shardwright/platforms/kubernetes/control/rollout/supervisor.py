@@ -18,7 +18,12 @@ from shardwright.model.wording import listed
 from shardwright.platforms.kubernetes.coming_restarts import OLD_TEMPLATE, restart_reason
 from shardwright.platforms.kubernetes.control.client.api import Api, Status
 from shardwright.platforms.kubernetes.control.client.port_forward import PodStreams
-from shardwright.platforms.kubernetes.control.failures.down_pods import mark_restarting
+from shardwright.platforms.kubernetes.control.failures.down_pods import (
+    mark_renewed,
+    mark_restarting,
+    same_fate_text,
+    unfinished_restarts,
+)
 from shardwright.platforms.kubernetes.control.pods.look_pods import Places
 from shardwright.platforms.kubernetes.control.pods.readiness import await_ready, withdraw
 from shardwright.platforms.kubernetes.control.pods.stale_containers import stale_containers
@@ -119,17 +124,47 @@ class PodSupervisor:
             pods = await_ready(self.wait, self._last_wave, READY_LIMIT, prompt=False)
             if drained := self._drained(pods):
                 return dict.fromkeys(nodes, f"something else is deleting {listed(drained)}: wait until that has ended")
+            if failure := self._failed_sidecar(pods, names):
+                return dict.fromkeys(nodes, failure)
             self._last_wave = names
             mark_restarting(self.api, names)
             if self.deploy is not None and not all(map(is_serverless, names)):
                 self.deploy.before_restart(names)
-            old = {pod.name: pod.uid for pod in read_pods(self.api, self.spec.name).values()}
+            pods = read_pods(self.api, self.spec.name)
+            old = {pod.name: pod.uid for pod in pods.values()}
             for name in names:
+                if name in pods and pods[name].stopped:
+                    mark_renewed(self.api, name, read_revisions(self.api, self.spec.name).get(pods[name].shard, ""))
                 self.api.delete("Pod", name, old.get(name, ""))
             self.wait.until_running(names, but=old)
         except ShardwrightError as error:
             return dict.fromkeys(nodes, error.message)
         return {}
+
+    def _failed_sidecar(self, pods: Mapping[str, PodState], names: Collection[str]) -> str:
+        """Why these pods must not restart: they would become like one whose sidecar has failed since its restart.
+
+        Each run would otherwise take one more pod from the Service. Empty if there is no such pod.
+        """
+        own = [process.name for process in self.processes]
+        failures = {}
+        for seat in declared_seats(self.spec):
+            if seat.name not in pods or seat.name in names:
+                continue
+            for container in pods[seat.name].stopped:
+                if container.reason and container.name in own:
+                    failures[seat.name] = container
+        if not failures:
+            return ""
+        revisions = read_revisions(self.api, self.spec.name)
+        stale = stale_containers(self.api, self.spec, self.processes[0].needs, (), pods.values())
+        skipped = self.deploy.writer.skips.names() if self.deploy is not None else ()
+        for name in sorted(unfinished_restarts(self.api, self.spec.name).intersection(failures).difference(skipped)):
+            # If that pod lacks a change, the change may be the repair.
+            if name not in stale and not restart_reason(pods[name], revisions, self.coming):
+                text = f"{name} has not been Ready since a run restarted it ({failures[name]})"
+                return f"{text}, and {same_fate_text(self.api.namespace, name)}"
+        return ""
 
     def _drained(self, pods: Mapping[str, PodState]) -> list[str]:
         """The members that are being deleted, but still serve. The plan has counted on them."""
