@@ -10,6 +10,7 @@ import redis
 from redis.backoff import NoBackoff
 from redis.retry import Retry
 from redis.sentinel import Sentinel
+from tests.kit.loopback.users import at
 from tests.kit.ports import block
 from tests.kit.projects.environments import CANARY, NEXT, logs_in
 from tests.kit.projects.local_sentinels import LIMIT, Deployment, is_proved
@@ -25,6 +26,7 @@ CHANGES = (
     "SENTINEL RESET cache",
     "SENTINEL CONFIG GET sentinel-pass",
     "SENTINEL IS-MASTER-DOWN-BY-ADDR 127.0.0.1 1 99 x",
+    "SENTINEL IS-PRIMARY-DOWN-BY-ADDR 127.0.0.1 1 99 x",
     "PUBLISH __sentinel__:hello x",
     "ACL SETUSER default +@all",
     "CLIENT KILL TYPE normal",
@@ -65,6 +67,9 @@ def require_only_lookups(made: Deployment) -> None:
     for port in made.ports:
         assert anonymous(port).sentinel_master("cache")["port"] in made.ports
         assert not logs_in("127.0.0.1", port, None)
+        assert anonymous(port).execute_command("SENTINEL", "GET-PRIMARY-ADDR-BY-NAME", "cache")
+        assert anonymous(port).execute_command("SENTINEL", "PRIMARY", "cache")
+        assert anonymous(port).execute_command("SENTINEL", "PRIMARIES")
         for command in CHANGES:
             with pytest.raises(redis.exceptions.NoPermissionError):
                 anonymous(port).execute_command(*command.split())
@@ -74,6 +79,12 @@ def test_clients_only_look_up_until_the_sentinels_are_closed(made: Deployment) -
     made.write(opened(made.spec(down_after=30)))
     proves(made, "deploy")
     assert application(made).set("greeting", "hello")
+    require_only_lookups(made)
+
+    # To take this right away, the deploy sets all rules of the user again.
+    operator = at(made.ports[0] + 20_000, STAND_IN, CANARY)
+    operator.execute_command("ACL", "SETUSER", "default", "+sentinel|reset")
+    proves(made, "deploy")
     require_only_lookups(made)
 
     connected = anonymous(made.ports[0])

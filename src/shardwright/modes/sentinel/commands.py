@@ -11,7 +11,7 @@ from shardwright.model.seat import Seat
 from shardwright.model.security_steps import AdmitPassword, LimitUsers, RetirePassword, SetUsers
 from shardwright.model.sentinel_steps import Detach, EndFailover, ForgetLost, Monitor, StopMonitoring, TellPassword
 from shardwright.model.wire import Command
-from shardwright.modes.sentinel.sentinel_users import sent_login, sentinel_security
+from shardwright.modes.sentinel.sentinel_users import alias_commands, sent_login, sentinel_security
 from shardwright.modes.sentinel.state import RELEASED
 from shardwright.modes.sentinel.topology import ANNOUNCED_IP, PRIORITY, Topology
 from shardwright.ports import Addresses
@@ -157,9 +157,9 @@ def password_commands(step: Step, name: str, security: Security) -> tuple[Comman
         case SetUsers(users=names):
             # Clients that came without a password must not get the new rights of `default`.
             closing = (*admit_commands(security), ("CLIENT", "KILL", "USER", DEFAULT)) if DEFAULT in names else ()
-            return *closing, *users.set_commands(sentinel_security(security), names)
+            return *closing, *users.set_commands(sentinel_security(security), names), *alias_commands(security, names)
         case LimitUsers(users=names):
-            return users.limit_commands(sentinel_security(security), names)
+            return *users.limit_commands(sentinel_security(security), names), *alias_commands(security, names)
         case TellPassword():
             return (
                 ("SENTINEL", "SET", name, "auth-user", login.user, "auth-pass", login.password),

@@ -8,7 +8,9 @@ from dataclasses import replace
 from shardwright.engines.acl_roles import Role, grants
 from shardwright.model.auth_state import DEFAULT, AuthState
 from shardwright.model.login import Login
+from shardwright.model.wire import Command
 from shardwright.server.accounts import User
+from shardwright.server.commands import acl_set_user
 from shardwright.server.logins import accepted, valid
 from shardwright.server.stranger_user import stranger_login
 from shardwright.server.users import Users, member_lines
@@ -36,6 +38,11 @@ CLIENT_RULES = (
 Libraries begin each connection with commands such as CLIENT SETINFO and CLIENT TRACKING. These are allowed by their
 category, because Redis 7.0 does not start with a rule for a command that it lacks.
 """
+ALIAS_RULES = ("+sentinel|get-primary-addr-by-name", "+sentinel|primary", "+sentinel|primaries")
+"""Valkey 8.0's names for three of the `CLIENT_RULES`. They allow no more, so no comparison counts them.
+
+Other programs reject them. So no deployed file has them: the guard adds them at a start (`copy_configuration.sh`).
+"""
 _ALL = ("~*", "&*", "+@all")
 _RULES = {Role.OPERATOR: _ALL, Role.SENTINEL: _ALL, Role.EXPORTER: EXPORTER_RULES, Role.NONE: ()}
 _COMMANDS = frozenset(
@@ -61,6 +68,12 @@ def sentinel_member_lines(security: Security, running: Collection[Users]) -> lis
         return []
     lines = member_lines(sentinel_security(security), running)
     return [line for line in lines if not security.open_sentinels or line.split()[1] != DEFAULT]
+
+
+def alias_commands(security: Security, names: Collection[str]) -> list[Command]:
+    """Give `ALIAS_RULES` back to clients whose rules were just set. A Sentinel without these commands refuses that."""
+    users = sentinel_security(security).users
+    return [acl_set_user(one.name, *ALIAS_RULES) for one in users if one.name in names and one.rules == CLIENT_RULES]
 
 
 def needs_no_password(user: User) -> bool:
@@ -107,5 +120,5 @@ def reworded(found: Users, security: Security) -> Users:
 
 
 def _grants(rules: str) -> tuple[frozenset[str], set[str]]:
-    patterns, commands = grants(rules)
+    patterns, commands = grants(" ".join(rule for rule in rules.split() if rule not in ALIAS_RULES))
     return patterns, {command for command in commands if command.partition("|")[0] in _COMMANDS}
