@@ -93,15 +93,24 @@ def words_of(rules: Iterable[str]) -> tuple[str, ...]:
 def grants(rules: str) -> tuple[frozenset[str], frozenset[str]]:
     """What rules allow, whatever their wording: patterns of keys and channels, and the commands of the root rules.
 
-    The patterns include databases, selectors, and `_later_rules`. Results are cached, because most servers of a cluster
-    have the same rules.
+    The patterns include databases, selectors, `held_roles`, and `_later_rules`. Results are cached, because most
+    servers of a cluster have the same rules.
     """
     parts = split_rules(rules)
     root = [rule for rule in parts if not is_selector(rule)]
     patterns = {rule.replace("%RW~", "~", 1) for rule in root if rule[:1] in ("~", "%", "&")}
     selectors = (grants(rule[1:].removesuffix(")")) for rule in parts if is_selector(rule))
     patterns |= {f"({' '.join(sorted(limits | commands))})" for limits, commands in selectors}
-    return frozenset(patterns) | _databases(root) | _later_rules(root), allowed(root)
+    return frozenset(patterns) | _databases(root) | held_roles(rules) | _later_rules(root), allowed(root)
+
+
+def held_roles(rules: str) -> frozenset[str]:
+    """The rules of ACL LIST that add the rights of one of the server's own roles. Valkey 9.2 has such roles."""
+    roles: set[str] = set()
+    for rule in split_rules(rules):
+        if rule.startswith("role="):
+            roles.update(f"role={name}" for name in rule.removeprefix("role=").split(","))
+    return frozenset(roles)
 
 
 def names_databases(rule: str) -> bool:

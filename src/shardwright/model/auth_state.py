@@ -53,6 +53,7 @@ class AuthState:
         to_set: users that lack passwords or rights that `cluster.yml` gives them.
         to_limit: users that have more rights than `cluster.yml` gives them, or accept a retired password.
         unnamed_of: users other than `default` that accept passwords that are not in `cluster.yml`.
+        with_roles: users that hold roles of the server, as Valkey 9.2 has them.
         replica: whether the server is a replica.
         uses_previous: whether it logs in to its peers as the right user, with a previous password that stays valid.
         has_adopted_login: whether it is to replicate as `REPLICA`, but has another login that stays valid.
@@ -66,6 +67,7 @@ class AuthState:
     to_set: frozenset[str] = frozenset()
     to_limit: frozenset[str] = frozenset()
     unnamed_of: frozenset[str] = frozenset()
+    with_roles: frozenset[str] = frozenset()
     replica: bool = False
     uses_previous: bool = field(default=False, compare=False)
     has_adopted_login: bool = field(default=False, compare=False)

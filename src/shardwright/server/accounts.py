@@ -150,7 +150,8 @@ def without_stranger(users: Mapping[str, User]) -> dict[str, User]:
 
 def users_of(lines: Iterable[bytes]) -> dict[str, User]:
     """Return the users by name, from the lines of ACL LIST. Leaves out the guard's, unless it needs no password."""
-    users = (_user(line.decode("utf-8", "replace")) for line in lines)
+    # From Valkey 9.2 on, it lists roles, too. One may have the name of a user.
+    users = (_user(line.decode("utf-8", "replace")) for line in lines if not line.startswith(b"role "))
     return {user.name: user for user in users if user.name != _GUARD or user.open}
 
 

@@ -8,10 +8,10 @@ It uses `ACL LIST` instead of `ACL GETUSER`, because the format of its lines has
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 from dataclasses import replace
 
-from shardwright.engines.acl_roles import Role
+from shardwright.engines.acl_roles import Role, held_roles
 from shardwright.errors import ObservationError
 from shardwright.model.auth_state import DEFAULT, REPLICA, AuthState, Credential, alone
 from shardwright.model.secret import Secret
@@ -102,6 +102,7 @@ def accepted(found: users.Users, security: Security) -> AuthState:
         to_set=users.to_set(found, security),
         to_limit=users.to_limit(found, security),
         unnamed_of=users.unnamed_passwords(found, security),
+        with_roles=frozenset(name for name, user in found.items() if held_roles(user.rules)),
     )
 
 
@@ -117,10 +118,15 @@ def use_commands(security: Security, user: str) -> tuple[Command, ...]:
     return config_set("masteruser", user), config_set("masterauth", security.replication.password)
 
 
+def role_resets(names: Iterable[str], now: AuthState) -> list[Command]:
+    """Take their roles from these users. Only a server that has roles knows the rule."""
+    return [acl_set_user(name, "resetroles") for name in sorted(now.with_roles.intersection(names))]
+
+
 def limit_commands(security: Security, now: AuthState) -> tuple[Command, ...]:
     """Take from users what `cluster.yml` does not give them. For protected mode, see `retire_commands`."""
     shut = (config_set("protected-mode", "yes"),) if now.open and DEFAULT in now.to_limit else ()
-    return *users.limit_commands(security, now.to_limit), *shut
+    return *users.limit_commands(security, now.to_limit), *role_resets(now.to_limit, now), *shut
 
 
 def retire_commands(security: Security, now: AuthState) -> tuple[Command, ...]:

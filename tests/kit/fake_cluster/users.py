@@ -24,6 +24,7 @@ class User:
     open: bool = False
     hashes: dict[str, None] = field(default_factory=dict)
     rules: tuple[str, ...] = ("-@all",)
+    roles: tuple[str, ...] = ()
 
     def change(self, words: Iterable[str]) -> None:
         """ACL SETUSER. Raises `KeyError` for the removal of a password that the user lacks."""
@@ -34,6 +35,8 @@ class User:
                 self.open, self.hashes = word == "nopass", {}
             elif word == "reset":
                 self.change(("off", "resetpass", *_CLEARED))
+            elif word == "resetroles" or word.startswith("role="):
+                self.roles = (word,) if "=" in word else ()
             elif word[0] in ">#":
                 self.open = False
                 self.hashes.setdefault(digest(word[1:]) if word[0] == ">" else word[1:])
@@ -57,7 +60,7 @@ class User:
         """Its line in ACL LIST."""
         passwords = ["nopass", *flags] if self.open else [*flags, *(f"#{one}" for one in self.hashes)]
         rules = sorted(self.rules, key=lambda rule: "~%&+(".index(rule[0].replace("-", "+")))
-        return " ".join(("user", self.name, "on" if self.active else "off", *passwords, *rules))
+        return " ".join(("user", self.name, "on" if self.active else "off", *passwords, *rules, *self.roles))
 
 
 def digest(password: str) -> str:

@@ -52,6 +52,7 @@ from shardwright.server.logins import (
     listed_users,
     passwords,
     retire_commands,
+    role_resets,
     standing,
     use_commands,
     valid,
@@ -422,7 +423,7 @@ class Rotation:
             case RetirePassword():
                 return retire_commands(self.security, now)
             case SetUsers(users=names):
-                return set_commands(self.security, names, is_open=now.open)
+                return *set_commands(self.security, names, is_open=now.open), *role_resets(names, now)
             case LimitUsers():
                 return limit_commands(self.security, now)
             case _:

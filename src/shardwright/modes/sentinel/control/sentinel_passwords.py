@@ -26,7 +26,7 @@ from shardwright.modes.sentinel.commands import PASSWORDS_ASKED, SAVE_SENTINEL, 
 from shardwright.modes.sentinel.control.open_sentinels import still_closed
 from shardwright.modes.sentinel.sentinel_users import sent_login, sentinel_login, sentinel_standing
 from shardwright.modes.sentinel.topology import Topology
-from shardwright.server.logins import is_previous_login, listed_users, valid
+from shardwright.server.logins import is_previous_login, listed_users, role_resets, valid
 from shardwright.server.replies import parse_settings
 from shardwright.spec.model import Security
 
@@ -219,6 +219,8 @@ def _send(phase: Phase, found: Survey, topology: Topology, rotation: Rotation) -
     unsaved = []
     for step in phase.steps:
         commands = password_commands(step, topology.primary_name, rotation.security)
+        if isinstance(step, SetUsers | LimitUsers):
+            commands = (*commands, *role_resets(step.users, found.standings[step.node]))
         answer = rotation.ask_as(found.entered[step.node], {step.node: (*commands, SAVE_SENTINEL)})[step.node]
         if isinstance(answer, Silence):
             refusal = answer.detail
