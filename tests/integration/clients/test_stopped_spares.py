@@ -10,6 +10,7 @@ import pytest
 import redis
 from tests.integration.clients.shrinking import KEYS, ask, assert_keys, deploy, kill, run, write_keys, write_spec
 from tests.kit.engines.releases import release_or_skip
+from tests.kit.projects.ansible_runs import Played
 from tests.kit.projects.environments import NEXT, SHARDWRIGHT, logs_in
 from tests.kit.projects.local_cluster import claimed
 from tests.kit.waiting import wait_for
@@ -106,6 +107,29 @@ def test_the_verbs_leave_a_stopped_spare_out(local, binary):
     assert_keys(local)
     run(local, "remove", "--allow", "stops-servers", "--delete-data", local.name)
     assert not local.servers()
+
+
+@pytest.mark.long
+def test_ansible_leaves_a_stopped_spare_out_until_a_growth(local, binary):
+    spare = with_first_port_stopped(local, binary)
+    spec = (local.directory / "cluster.yml").read_text()
+    assert (again := Played(local.directory, spec).play("-v")).changed_nothing, again
+    assert f"redis://127.0.0.1:{local.ports[0]}" in again.out
+    assert f"redis://127.0.0.1:{spare}" not in again.out
+    assert assert_only_members_run(local, 3) == [spare]
+
+    grown = Played(local.directory, spec.replace("shards: 3", "shards: 4"))
+    assert (checked := grown.play("--check")).code == 0, checked
+    assert f"start here:{spare}" in checked.out
+    assert not listens(spare)
+    assert (done := grown.play()).proved, done
+    assert_only_members_run(local, 4)
+
+    assert (done := Played(local.directory, spec).play()).proved, done
+    assert_only_members_run(local, 3)
+    assert (again := Played(local.directory, spec).play()).changed_nothing, again
+    local.ports = [port for port in local.ports if listens(port)]
+    assert_keys(local)
 
 
 @pytest.mark.long
