@@ -6,6 +6,10 @@ the wrong address. A lock protects the directory, because front ends may do this
 
 A CI runner may lose the directory after each job. So there, a new CA needs a consent, and certificates are derived from
 the CA's key: each job gets the same ones.
+
+Other checkouts issue certificates of the same CA, so those in the directory are only for hosts that have no valid one.
+The exception is a file that the user has deleted, to replace the host's certificate. A fresh clone lacks the file, too:
+`ISSUED` tells the two apart.
 """
 
 from __future__ import annotations
@@ -20,6 +24,7 @@ import tempfile
 from collections.abc import Collection, Iterable, Iterator, Mapping
 from contextlib import contextmanager, suppress
 from dataclasses import dataclass, replace
+from datetime import datetime
 from functools import cached_property
 from pathlib import Path
 
@@ -33,20 +38,22 @@ from shardwright.model.hazard_kind import HazardKind
 from shardwright.model.plan import Hazard
 from shardwright.model.secret import Secret
 from shardwright.server.certificates import (
-    RENEW_DAYS,
     Fault,
     current_time,
-    days_left,
     derived_leaf,
     encrypt_key,
     faults,
     has_both_usages,
     has_name,
     is_encrypted,
+    keeps,
+    may_stay,
     new_ca,
     new_leaf,
     open_ca,
     read_leaf,
+    server_name,
+    trusts,
 )
 from shardwright.server.pem import decode, public_part
 from shardwright.spec.checks.kubernetes import service_domain
@@ -62,6 +69,12 @@ SECRET_FIELDS = ("tls.crt", "tls.key", "ca.crt")
 """The fields of a Secret with a certificate, as cert-manager writes them."""
 NEW_CA = ".new-ca"
 """An empty file beside a new CA. It stays until a deploy has told the user to keep a copy of the key."""
+ISSUED = ".issued"
+"""The file with a line for each host whose certificate has been in the directory. Releases up to 0.7.0 wrote none."""
+REPLACES = "# The next deploy replaces the certificate of the servers with this one.\n"
+"""The first line of a certificate that follows a deleted one, until a deploy has proved that the servers have it."""
+WAITING = ".waiting"
+"""The folder for the certificates of a deployment, as long as the directory has only those of another one."""
 
 
 def certificates_of(spec: ClusterSpec, allowed: Collection[str] = (), *, makes_ca: bool = True) -> Certificates | None:
@@ -213,22 +226,80 @@ def _read(path: str, field: str, problems: list[Problem], *, secret: bool = Fals
 
 def _made(spec: ClusterSpec, tls: Tls) -> Certificates:
     """Return the cluster's own CA, and a certificate for each host. Makes those that are missing."""
-    directory = Path(tls.own)
+    directory, now = Path(tls.own), current_time()
+    further = _further_addresses(spec)
+    names = {h.name: (*_known_as(h, tls), *_other_names(h), h.name, *LOOPBACK, *further) for h in spec.hosts}
+    if spec.kubernetes is not None:
+        names = {PODS: _service_names(spec.name, spec.kubernetes)}
+    hosts, keepable = {}, {}
     with _locked(directory):
         ca = _OwnCa(directory / "ca.crt", Path(tls.ca_key or directory / "ca.key"), tls.ca_password)
         trusted, cert = _trusted(directory, ca.prepare(spec.name))
-        further = _further_addresses(spec)
-        names = {h.name: (*_known_as(h, tls), *_other_names(h), h.name, *LOOPBACK, *further) for h in spec.hosts}
-        if spec.kubernetes is not None:
-            names = {PODS: _service_names(spec.name, spec.kubernetes)}
-        hosts = {name: _leaf(directory, ca, trusted, name, known) for name, known in names.items()}
-        _leaf(directory, ca, trusted, CLIENT, (CLIENT,))
+        # The files of another deployment must outlast a preview or a refusal, or the next deploy would not ask.
+        others = _other_servers(directory, spec, trusted)
+        folder = directory / WAITING if others else directory
+        folder.mkdir(mode=0o700, exist_ok=True)
+        record = directory / ISSUED
+        issued = set(record.read_text("utf-8").splitlines()) if record.exists() else set(names)
+        for name, known in names.items():
+            path = folder / f"{name}.pem"
+            is_deleted = name in issued and not (directory / path.name).exists() and not in_ci()
+            hosts[name] = _leaf(path, ca, trusted, known, now, replaces=is_deleted)
+            if in_ci() or REPLACES not in path.read_text("utf-8-sig"):
+                keepable[name] = known
+        _write(record, "".join(f"{name}\n" for name in sorted({*issued, *names})), 0o600)
+        client = directory / f"{CLIENT}.pem"
+        _leaf(client, ca, trusted, (CLIENT,), now)
         for user in spec.security.others if tls.certificate_users else ():
             if user.role in (Role.APP, Role.READONLY):
-                _leaf(directory, ca, trusted, f"user_{user.name}", (user.name,))
-    client = str(directory / f"{CLIENT}.pem")
+                _leaf(directory / f"user_{user.name}.pem", ca, trusted, (user.name,), now)
     domain = service_domain(spec.kubernetes.namespace) if spec.kubernetes is not None else ""
-    return Certificates(trusted, str(cert), hosts, (client, client), str(ca.key), domain)
+    login = (str(client), str(client))
+    return Certificates(
+        trusted, str(cert), hosts, login, str(ca.key), domain, keepable=keepable, read_at=now, others=others
+    )
+
+
+def _other_servers(directory: Path, spec: ClusterSpec, trusted: str) -> tuple[str, ...]:
+    """Return the servers that have a certificate of these CAs in the directory; empty if any is of this spec."""
+    addresses = {address for host in spec.hosts for address in (host.announced, *host.addresses)}
+    others = []
+    for path in sorted(directory.glob("*.pem")):
+        certificate = public_part(path.read_text("utf-8-sig", "replace"))
+        name = server_name(certificate)
+        if not name or not trusts(trusted, certificate):
+            continue
+        if name in addresses:
+            return ()
+        if spec.kubernetes is not None and has_name(certificate, f"{spec.name}.{spec.kubernetes.namespace}"):
+            return ()
+        others.append(f"the pods of {name} elsewhere" if path.stem == PODS else name)
+    return tuple(others)
+
+
+def note_deployed(tls: Tls, certificates: Certificates) -> None:
+    """After a deploy has proved the certificates of all servers, keep those of the directory as ordinary files.
+
+    Raises:
+        SpecError: ``tls-directory``.
+    """
+    directory = Path(tls.own)
+    with _locked(directory):
+        for name, leaf in certificates.hosts.items():
+            if certificates.others or name not in certificates.keepable:
+                _write(directory / f"{name}.pem", leaf.pem, 0o600)
+                (directory / WAITING / f"{name}.pem").unlink(missing_ok=True)
+
+
+def with_deployed_certificate(certificates: Certificates, secret: Mapping[str, bytes]) -> Certificates:
+    """Return the certificates of pods, with that of their Secret if it may stay. `secret` has its fields."""
+    certificate, key = (secret.get(name, b"").decode("utf-8", "replace") for name in ("tls.crt", "tls.key"))
+    leaf = Leaf(certificate, Secret(key))
+    if not keeps(certificates, PODS, certificate):
+        return certificates
+    if faults(certificates.ca, leaf, LOOPBACK[0], certificates.read_at):  # it may lack its key
+        return certificates
+    return replace(certificates, hosts={PODS: leaf})
 
 
 def _service_names(cluster: str, kubernetes: KubernetesSpec) -> tuple[str, ...]:
@@ -323,6 +394,8 @@ def _locked(directory: Path) -> Iterator[None]:
         ignored = directory / ".gitignore"
         if not ignored.exists():
             ignored.write_text("# Keys: never into a repository.\n*\n", "utf-8")
+        if not (directory / ".lock").exists():  # no run has been here, so nobody has deleted a certificate
+            (directory / ISSUED).touch(0o600)
         with (directory / ".lock").open("w") as lock:
             fcntl.flock(lock, fcntl.LOCK_EX)
             yield
@@ -410,17 +483,20 @@ def _trusted(directory: Path, ca: str) -> tuple[str, Path]:
     return trusted, both
 
 
-def _leaf(directory: Path, ca: _OwnCa, trusted: str, name: str, names: tuple[str, ...]) -> Leaf:
-    """Return the certificate in the directory, or a new one if that has a fault or expires soon."""
-    path, now = directory / f"{name}.pem", current_time()
-    kept = _split(path.read_text("utf-8-sig")) if path.exists() else None
+def _leaf(
+    path: Path, ca: _OwnCa, trusted: str, names: tuple[str, ...], now: datetime, *, replaces: bool = False
+) -> Leaf:
+    """Return the certificate in the file, or a new one if that has a fault or expires soon. See `REPLACES`."""
+    text = path.read_text("utf-8-sig") if path.exists() else ""
+    kept = _split(text.removeprefix(REPLACES))
     if kept is not None and any(faults(trusted, kept, one, now) for one in names):
         kept = None
-    if kept is not None and (days_left(kept.certificate, now) > RENEW_DAYS or not ca.at_hand):
+    if kept is not None and (may_stay(trusted, kept.certificate, names, now) or not ca.at_hand):
         return kept
     issue = derived_leaf if in_ci() else new_leaf
     made = issue(ca.issuer, names, now)
-    _write(path, made.pem, 0o600)
+    note = REPLACES if replaces or text.startswith(REPLACES) else ""
+    _write(path, note + made.pem, 0o600)
     return made
 
 

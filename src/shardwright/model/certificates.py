@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 from dataclasses import dataclass, field
+from datetime import UTC, datetime
+from functools import partial
 from hashlib import sha256
 
 from shardwright.model.process import seat_name
@@ -14,17 +16,17 @@ PODS = "pods"
 """All pods of a cluster share one certificate. This is its key in `Certificates.hosts`."""
 
 
+def digest_of(certificate: str) -> str:
+    """Return a short hash of a certificate."""
+    return sha256(certificate.encode()).hexdigest()[:16]
+
+
 @dataclass(frozen=True, slots=True)
 class Leaf:
     """A certificate with its intermediate certificates, and its private key; both as PEM."""
 
     certificate: str
     key: Secret
-
-    @property
-    def digest(self) -> str:
-        """A short hash of the certificate, without its key."""
-        return sha256(self.certificate.encode()).hexdigest()[:16]
 
     @property
     def pem(self) -> str:
@@ -49,6 +51,9 @@ class Certificates:
         dns_only: the hosts whose certificates have their hostname, but not their announced address.
         public_only: the hosts behind NAT whose certificates lack their private address.
         mutual: whether certificates must be valid for clients, too.
+        keepable: the hosts that may keep another valid certificate of shardwright's CA, and the names that it needs.
+        read_at: when `hosts` was judged. The whole run judges other certificates at that time, so that all parts agree.
+        others: whom the CA's directory has certificates for, if none of them is for this deployment.
     """
 
     ca: str
@@ -62,6 +67,9 @@ class Certificates:
     dns_only: frozenset[str] = frozenset()
     mutual: bool = True
     public_only: frozenset[str] = frozenset()
+    keepable: Mapping[str, tuple[str, ...]] = field(default_factory=dict)
+    read_at: datetime = field(default_factory=partial(datetime.now, UTC), compare=False)
+    others: tuple[str, ...] = ()
 
     @property
     def ca_name(self) -> str:
@@ -74,7 +82,11 @@ class Certificates:
 
     def leaf(self, seat: Seat) -> Leaf:
         """The certificate and key of the server on this seat."""
-        return self.hosts[PODS if self.domain else seat.host]
+        return self.hosts[self.holder(seat)]
+
+    def holder(self, seat: Seat) -> str:
+        """The key of this seat in `hosts`."""
+        return PODS if self.domain else seat.host
 
     def name(self, seat: Seat, address: str) -> str:
         """The name that the server's certificate must have: its `address`, its hostname, or that of its Service."""

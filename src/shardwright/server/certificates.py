@@ -20,7 +20,7 @@ from cryptography.hazmat.primitives.asymmetric.types import PrivateKeyTypes
 from cryptography.hazmat.primitives.kdf.hkdf import HKDF
 from cryptography.x509.oid import ExtendedKeyUsageOID, NameOID
 
-from shardwright.model.certificates import Leaf
+from shardwright.model.certificates import Certificates, Leaf
 from shardwright.model.secret import Secret
 from shardwright.server.pem import private_part, public_part
 
@@ -28,6 +28,8 @@ CA_DAYS = 3650
 LEAF_DAYS = 365
 RENEW_DAYS = 60
 """If a certificate made by shardwright has fewer days left, the next deploy replaces it."""
+PREVIOUS_CA_DAYS = 7
+"""The same for a certificate of the previous CA. Its successor is of the new CA, which clients may not trust yet."""
 PERIOD = timedelta(days=180)
 """For how long `derived_leaf` returns the same certificate."""
 SKEW = timedelta(hours=1)
@@ -182,6 +184,40 @@ def served_faults(ca: str, served: str, address: str, now: datetime, *, mutual: 
     """Return what a client that trusts only `ca` finds wrong with `served`, the chain of a server at `address`."""
     chain = _load(served)
     return (*_chain_faults(chain, _load(ca), address, now), *_usages(chain[0], mutual=mutual))
+
+
+def may_stay(ca: str, certificate: str, names: Sequence[str], now: datetime) -> bool:
+    """Return whether a certificate has all `names`, no fault, and is not due for renewal.
+
+    `ca` has shardwright's CA, followed by the previous one while the CA is changed.
+    """
+    try:
+        trusted, chain = _load(ca), _load(certificate)
+    except ValueError:
+        return False
+    if served_faults(ca, certificate, names[0], now) or not all(has_name(certificate, name) for name in names):
+        return False
+    return days_left(certificate, now) > (RENEW_DAYS if _issued(chain[0], trusted[0]) else PREVIOUS_CA_DAYS)
+
+
+def keeps(wanted: Certificates, host: str, certificate: str) -> bool:
+    """Return whether a host keeps the certificate that it has, in place of its one in `wanted`."""
+    return host in wanted.keepable and may_stay(wanted.ca, certificate, wanted.keepable[host], wanted.read_at)
+
+
+def has_same_issuer(certificate: str, other: str) -> bool:
+    """Return whether the first certificates of two PEM texts name the same issuer."""
+    return _load(certificate)[0].issuer == _load(other)[0].issuer
+
+
+def server_name(certificate: str) -> str:
+    """Return the common name of a certificate that shardwright has made for servers; empty for any other text."""
+    try:
+        subject = _load(certificate)[0].subject
+    except ValueError:
+        return ""
+    names = subject.get_attributes_for_oid(NameOID.COMMON_NAME)
+    return str(names[0].value) if names and has_name(certificate, "127.0.0.1") else ""
 
 
 def has_name(certificate: str, name: str) -> bool:

@@ -14,10 +14,10 @@ from tests.kit.projects.certificates import BOTH, SAVED, Authority, openssl
 from tests.kit.projects.specs import lab
 
 from shardwright.adapters import certificate_files
-from shardwright.adapters.certificate_files import certificates_in_secret, certificates_of
+from shardwright.adapters.certificate_files import certificates_in_secret, certificates_of, note_deployed
 from shardwright.errors import PlanError, SpecError
 from shardwright.model.secret import Secret
-from shardwright.server.certificates import current_time
+from shardwright.server.certificates import current_time, keeps
 from shardwright.spec.checks.security import UNREAD
 from shardwright.spec.model import ClusterSpec, KubernetesSpec, Mode
 from shardwright.spec.model.tls import AuthClients, Tls
@@ -312,3 +312,102 @@ def test_jobs_that_have_only_the_ca_get_the_same_certificates(tmp_path: Path, mo
     leaves = [*first.values(), *later.values()]
     for field in ("-pubkey", "-serial"):
         assert len({openssl("x509", "-noout", field, text=leaf) for leaf in leaves}) == len(leaves) > 4
+
+
+def clone_of(directory: Path, name: str = "clone") -> ClusterSpec:
+    (directory / name / "tls").mkdir(parents=True)
+    for file in ("ca.crt", "ca.key", "previous.crt"):
+        if (directory / "tls" / file).exists():
+            shutil.copy(directory / "tls" / file, directory / name / "tls")
+    return made_in(directory / name)
+
+
+def begin_change_of_ca(directory: Path) -> None:
+    (directory / "tls/ca.crt").rename(directory / "tls/previous.crt")
+    (directory / "tls/ca.key").unlink()
+    certificates_of(made_in(directory))
+
+
+def at_other_addresses(spec: ClusterSpec) -> ClusterSpec:
+    return replace(spec, hosts=tuple(replace(host, address=f"192.0.2.{n}") for n, host in enumerate(spec.hosts, 1)))
+
+
+@pytest.mark.parametrize("ci", ["true", "false"])
+def test_a_fresh_clone_keeps_valid_certificates_in_every_run(tmp_path: Path, monkeypatch, ci: str) -> None:
+    deployed = certificates_of(made_in(tmp_path)).hosts
+    begin_change_of_ca(tmp_path)
+    clone = clone_of(tmp_path)
+    monkeypatch.setenv("CI", ci)
+    key = (tmp_path / "clone/tls/ca.key").rename(tmp_path / "late.key")
+    with pytest.raises(SpecError, match="no such file"):
+        certificates_of(clone)
+    key.rename(tmp_path / "clone/tls/ca.key")
+    for _ in range(2):
+        wanted = certificates_of(clone)
+        assert keeps(wanted, "h1", deployed["h1"].certificate)
+    assert not keeps(wanted, "h1", deployed["h2"].certificate)
+    assert not keeps(
+        wanted, "h1", certificates_of(made_in(tmp_path / "foreign"), ["makes-ca-in-ci"]).hosts["h1"].certificate
+    )
+    assert not keeps(wanted, "h1", deployed["h1"].certificate[:200])
+
+
+@pytest.mark.parametrize("has_record", [True, False], ids=["this release", "an earlier release"])
+def test_a_deleted_file_replaces_the_certificate_until_a_deploy_has_proved_it(tmp_path: Path, has_record: bool) -> None:
+    spec = made_in(tmp_path)
+    deployed = certificates_of(spec).hosts
+    if not has_record:
+        (tmp_path / "tls/.issued").unlink()
+    (tmp_path / "tls/h1.pem").unlink()
+    previewed, wanted = certificates_of(spec, makes_ca=False), certificates_of(spec)
+    assert previewed == wanted
+    assert not keeps(wanted, "h1", deployed["h1"].certificate)
+    assert openssl("verify", "-CAfile", wanted.ca_file, tmp_path / "tls/h1.pem").endswith(": OK\n")
+
+    note_deployed(spec.tls, wanted)
+    later = certificates_of(spec)
+    assert later.hosts == wanted.hosts
+    assert keeps(later, "h1", certificates_of(clone_of(tmp_path)).hosts["h1"].certificate)
+
+
+def test_a_host_that_another_checkout_has_added_keeps_its_certificate(tmp_path: Path) -> None:
+    spec = made_in(tmp_path)
+    certificates_of(replace(spec, hosts=spec.hosts[1:]))
+    added = certificates_of(clone_of(tmp_path)).hosts["h1"]
+    assert keeps(certificates_of(spec), "h1", added.certificate)
+
+
+@pytest.mark.parametrize(
+    ("day", "changes_ca", "stays"), [(304, False, True), (306, False, False), (357, True, True), (359, True, False)]
+)
+def test_a_renewal_does_not_bring_the_new_ca_early(tmp_path: Path, monkeypatch, day, changes_ca, stays) -> None:
+    deployed = certificates_of(made_in(tmp_path)).hosts["h1"]
+    client = (tmp_path / "tls/client.pem").read_text()
+    monkeypatch.setattr(certificate_files, "current_time", lambda: current_time() + timedelta(days=day))
+    if changes_ca:
+        begin_change_of_ca(tmp_path)
+    assert (certificates_of(made_in(tmp_path)).hosts["h1"] == deployed) is stays
+    assert ((tmp_path / "tls/client.pem").read_text() == client) is stays
+    assert keeps(certificates_of(clone_of(tmp_path)), "h1", deployed.certificate) is stays
+
+
+def test_the_certificates_of_another_deployment_stay_until_this_one_is_proved(tmp_path: Path) -> None:
+    staging = made_in(tmp_path)
+    production = at_other_addresses(staging)
+    assert certificates_of(staging).others == ()
+    before = {path: path.read_text() for path in (tmp_path / "tls").glob("[!.]*")}
+    wanted = certificates_of(production)
+    assert wanted.others == tuple(host.address for host in staging.hosts)
+    assert certificates_of(production) == wanted
+    assert {path: path.read_text() for path in (tmp_path / "tls").glob("[!.]*")} == before
+    assert certificates_of(replace(production, hosts=(staging.hosts[0], *production.hosts[1:]))).others == ()
+
+    note_deployed(production.tls, wanted)
+    assert certificates_of(production) == replace(wanted, others=())
+
+
+def test_certificates_of_a_deleted_ca_are_nobodys(tmp_path: Path) -> None:
+    certificates_of(made_in(tmp_path))
+    for path in (tmp_path / "tls").glob("ca.*"):
+        path.unlink()
+    assert certificates_of(at_other_addresses(made_in(tmp_path))).others == ()

@@ -15,6 +15,7 @@ from shardwright.app.health.slow_or_full import with_causes, with_full_servers_e
 from shardwright.app.health.unfinished_runs import with_unfinished_run_first
 from shardwright.app.session import Session
 from shardwright.app.site import ExposesServers
+from shardwright.errors import SpecError
 from shardwright.model.plan import Hazard
 from shardwright.model.report import Finding, Report, Severity
 from shardwright.model.seat import Seat
@@ -58,6 +59,22 @@ def prove(
     if session.down:
         report = with_down_members(report)
     session.proof = with_report(result, report)
+    _note_certificates(session, report)
+
+
+def _note_certificates(session: Session, report: Report) -> None:
+    """Once a deploy has proved the certificates of all servers, none of the CA's directory waits for one any more."""
+    tls = session.environment.spec.tls
+    if tls is None or not session.verb.installs or session.down or session.platform.left_out:
+        return
+    certificates = session.environment.certificates
+    is_proved = report.healthy and any(finding.code == "tls-served" for finding in report.findings)
+    if certificates is None or not certificates.ca_key or not is_proved:
+        return
+    from shardwright.adapters.certificate_files import note_deployed  # slow to import
+
+    with suppress(SpecError):  # then the next deploy does it
+        note_deployed(tls, certificates)
 
 
 def _new_ca(session: Session, report: Report) -> Iterator[Finding]:

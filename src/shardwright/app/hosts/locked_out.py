@@ -48,7 +48,8 @@ def _is_dispensable(session: Session, own: Collection[Seat], *, has_other_ca: bo
         assert context.rotation is not None
         survey = context.rotation.survey_users(seat for seat in (*servers, *sentinels) if seat not in own)
         # Unless the others have the new certificates, it is this deploy that changes the CA.
-        if has_other_ca and context.certificates is not None and context.certificates.outdated(survey.entered):
+        renewal = context.certificates
+        if has_other_ca and renewal is not None and not renewal.have_new_certificates(survey.entered):
             return False
         transport = context.rotation.transport_with_working_logins(survey)
         looking = replace(context, transport=transport, keys=KeyWatch())

@@ -22,6 +22,7 @@ from shardwright.app.hosts.pending_settings import PendingSettings
 from shardwright.app.hosts.run_hosts import RunHosts
 from shardwright.app.job import Job
 from shardwright.app.session import NewSession
+from shardwright.app.shared_ca import shared_ca_hazards
 from shardwright.app.site import KeepsDisks, KeepsLook, StartsServers, SwitchesBus
 from shardwright.errors import ObservationError, ShardwrightError, merged
 from shardwright.model.consent import missing_consent
@@ -338,6 +339,8 @@ class HostSite(RunHosts, KeepsDisks, KeepsLook, StartsServers, SwitchesBus):
         known = {error.code for error in own}
         refusals = [*own, *(error for error in shared if error is not None and error.code not in known)]
         foreign = [*marks.mixed_deployments(seen)] or [*marks.doubtful_renames(seen)]
+        if not any(state.trust[0] for _, state in seen):
+            foreign += shared_ca_hazards(self.session)
         if error := missing_consent(foreign, allowed, "the deploy"):
             refusals.append(error)
         if not refusals:

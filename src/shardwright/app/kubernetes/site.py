@@ -21,10 +21,12 @@ from shardwright.app.kubernetes.outside import Outside, refuse_unnamed_hosts
 from shardwright.app.kubernetes.skipped_pods import TIMEOUT, SkippedPods, restart_text
 from shardwright.app.request import Request
 from shardwright.app.session import NewSession, Session
+from shardwright.app.shared_ca import shared_ca_hazards
 from shardwright.app.sidecar_password import needs_sidecar_password
 from shardwright.app.site import AssignsVolumes, ExposesServers, Heals
 from shardwright.app.verbs import verb_of
 from shardwright.errors import PlanError, ShardwrightError
+from shardwright.model.consent import require_allowed
 from shardwright.model.deploy_stage import DeployStage
 from shardwright.model.disk import Disk
 from shardwright.model.hazard_kind import HazardKind
@@ -58,6 +60,7 @@ from shardwright.platforms.kubernetes.control.storage.restores import (
     write_record,
 )
 from shardwright.platforms.kubernetes.control.storage.volumes import read_claims
+from shardwright.platforms.kubernetes.manifests import tls_secret
 from shardwright.platforms.kubernetes.memory_change import lower_limit, refuse_outgrown
 from shardwright.platforms.kubernetes.nodes import NodeImage
 from shardwright.platforms.kubernetes.plan import Rollout
@@ -177,6 +180,9 @@ class PodSite(AssignsVolumes, ExposesServers, Heals):
             refuse_unnamed_hosts(spec, self.platform.needs, environment.in_secret)
         rollout = self.platform.plan().rollout
         refusals += rollout.refusals
+        if not any(rollout.snapshot.trusted_cas):
+            with collected(refusals):
+                require_allowed(shared_ca_hazards(self.session), request.allow, "the deploy")
         for pod in rollout.without_sentinel if not request.restart else ():
             text = f"{pod.name} gets its Sentinel only by a restart, and this run may restart nothing"
             refusals.append(PlanError("option-refused", text, hint="leave out restart=no"))
@@ -443,6 +449,11 @@ def _with_certificates(environment: Environment, request: Request, api: Api) -> 
         certificates = certificate_files.certificates_in_secret(spec, texts, declared_names(spec))
     elif (ca := read_ca(api, spec)) is not None:
         certificates = certificate_files.certificates_of_stored_ca(spec, ca, ca_secret(spec.name))
-    elif verb_of(request).installs:
-        certificate_files.require_ca_consent(spec, request.allow)
+    else:
+        if verb_of(request).installs:
+            certificate_files.require_ca_consent(spec, request.allow)
+        in_directory = certificate_files.certificates_of(spec, environment.allowed, makes_ca=environment.makes_ca)
+        assert in_directory is not None
+        deployed = if_allowed(lambda: secret_fields(api, tls_secret(spec)))
+        certificates = certificate_files.with_deployed_certificate(in_directory, deployed or {})
     return replace(environment, in_secret=certificates)

@@ -18,7 +18,7 @@ from shardwright.model.report import Finding, Severity
 from shardwright.model.seat import Seat
 from shardwright.model.security_steps import LoadCertificate
 from shardwright.model.wording import count
-from shardwright.server.certificates import Fault, first_expiry, has_both_usages, is_served, served_faults
+from shardwright.server.certificates import Fault, first_expiry, has_both_usages, is_served, keeps, served_faults
 from shardwright.spec.model.tls import Tls
 
 WARN_DAYS = 30
@@ -39,8 +39,12 @@ Served = Mapping[Seat, str]
 
 
 def outdated(wanted: Certificates, served: Served) -> tuple[Seat, ...]:
-    """Servers that do not present the certificate from `cluster.yml` for their host, with its intermediate ones."""
-    return tuple(seat for seat, pem in sorted(served.items()) if not is_served(wanted.leaf(seat).certificate, pem))
+    """Servers that present neither their host's certificate with its intermediate ones, nor one that may stay."""
+    seats = []
+    for seat, pem in sorted(served.items()):
+        if not is_served(wanted.leaf(seat).certificate, pem) and not keeps(wanted, wanted.holder(seat), pem):
+            seats.append(seat)
+    return tuple(seats)
 
 
 def rejected(wanted: Certificates, served: Served, now: datetime) -> tuple[Seat, ...]:
@@ -78,7 +82,7 @@ def findings(
         who = _who(seats)
         name = wanted.name(seats[0], addresses[seats[0]])
         faults = served_faults(wanted.ca, pem, name, now, mutual=wanted.mutual)
-        found = [*_judged(faults, seats[0], who, ca_hint), *_expiring(wanted.ca, pem, seats[0], who, now)]
+        found = [*_judged(faults, seats[0], who, ca_hint), *_expiring(wanted, pem, seats[0], who, now)]
         found += _stale(seats[0], who) if seats[0] in stale and not faults else ()
         bad = bad or bool(found)
         yield from found
@@ -104,12 +108,15 @@ def _judged(faults: Iterable[Fault], seat: Seat, who: str, ca_hint: str) -> Iter
         yield Finding(fault.code, Severity.ERROR, str(seat), text, hint)
 
 
-def _expiring(ca: str, pem: str, seat: Seat, who: str, now: datetime) -> Iterator[Finding]:
-    left, issuer = first_expiry(ca, pem, now)
+def _expiring(wanted: Certificates, pem: str, seat: Seat, who: str, now: datetime) -> Iterator[Finding]:
+    left, issuer = first_expiry(wanted.ca, pem, now)
     if 0 < left < WARN_DAYS:
+        is_of_previous_ca = keeps(wanted, wanted.holder(seat), pem)  # any other would be due for renewal
         grave = Severity.ERROR if left < FAIL_DAYS else Severity.WARNING
         text = f"the certificate of {who} expires in {left:.0f} days"
         hint = f"if it is your own (tls.cert), renew it; then run  shardwright deploy {ENVIRONMENT}"
+        if is_of_previous_ca:
+            hint = "it is of the previous CA. Finish that change:  shardwright explain tls: Change the CA"
         if issuer:
             text = f"the certificate of {who} depends on {issuer}, which expires in {left:.0f} days"
             hint = f"renew it in tls.cert or tls.ca, or change the CA; then run  shardwright deploy {ENVIRONMENT}"

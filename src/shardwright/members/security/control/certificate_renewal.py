@@ -35,7 +35,7 @@ from shardwright.model.report import Finding
 from shardwright.model.seat import Seat
 from shardwright.model.wire import Silence, refusal_of
 from shardwright.ports import Clock, Transport
-from shardwright.server.certificates import current_time
+from shardwright.server.certificates import current_time, has_same_issuer
 from shardwright.server.commands import CERTIFICATE_FILES, load_certificate
 from shardwright.server.replies import parse_settings
 from shardwright.spec.model.tls import Tls
@@ -106,6 +106,13 @@ class CertificateRenewal:
     def outdated(self, seats: Iterable[Seat]) -> tuple[Seat, ...]:
         """The servers that do not present the certificate from `cluster.yml` for their host."""
         return outdated(self.wanted, self.served([*seats]))
+
+    def have_new_certificates(self, seats: Iterable[Seat]) -> bool:
+        """Whether none of these servers is `outdated`, or keeps a certificate of another CA than a new one would have."""
+        served = self.served([*seats])
+        if outdated(self.wanted, served):
+            return False
+        return all(has_same_issuer(pem, self.wanted.leaf(seat).certificate) for seat, pem in served.items())
 
     def rejected(self, seats: Iterable[Seat]) -> tuple[Seat, ...]:
         """Those of the `outdated` servers whose certificates other servers reject."""

@@ -11,7 +11,7 @@ from dataclasses import replace
 from pathlib import PurePosixPath
 
 from shardwright.errors import Problem, SpecError
-from shardwright.model.certificates import Certificates
+from shardwright.model.certificates import Certificates, digest_of
 from shardwright.model.endpoint import Endpoint
 from shardwright.model.process import SERVER, Home, Needs, Process, server_of
 from shardwright.model.seat import Seat
@@ -51,6 +51,7 @@ def blueprint(
     user_namespaces: bool = True,
     huge_pages: bool = True,
     version: str = "",
+    kept_certificate: str = "",
 ) -> Blueprint:
     """Everything that `host` needs for the processes of its seats.
 
@@ -64,6 +65,7 @@ def blueprint(
         user_namespaces: whether the host allows them. Otherwise, the units do without.
         huge_pages: false if the host has transparent huge pages turned off. Then they stay off.
         version: the version of the engine that is installed there; empty if none is, or if it is unknown.
+        kept_certificate: the certificate that the host keeps, as PEM; empty if it gets that of `certificates`.
 
     Raises:
         ValueError: the host is not in the spec, or the service manager is `AUTO`.
@@ -81,7 +83,7 @@ def blueprint(
     seats = {seat: at for seat, at in sorted(endpoints.items()) if seat.host == host}
     peers = {seat.name: (at.host, at.port) for seat, at in endpoints.items()}
     running = [
-        _running(site, seat, at, process, certificates, peers)
+        _running(site, seat, at, process, certificates, kept_certificate, peers)
         for seat, at in seats.items()
         for process in processes[seat]
     ]
@@ -97,7 +99,7 @@ def blueprint(
         files=(
             *named_paths.script_files(site),
             *service_files.scripts(site, running),
-            *(_certificate_files(site, certificates) if certificates else ()),
+            *(_certificate_files(site, certificates, kept=bool(kept_certificate)) if certificates else ()),
             *(file for one in running for file in _files(site, one)),
             *service_files.services(site, running),
             *(service_files.kernel_files(site, kernel) if site.user else ()),
@@ -157,6 +159,7 @@ def _running(
     at: Endpoint,
     process: Process,
     certificates: Certificates | None,
+    kept_certificate: str,
     peers: Mapping[str, tuple[str, int]],
 ) -> Running:
     """One process of a seat. The names of its files, directories and service contain the port on which it is ready."""
@@ -176,7 +179,7 @@ def _running(
         hostname=site.host.hostname,
         ca=paths.trusted(certificates.ca_name) if certificates is not None else "",
         certificate=paths.certificate,
-        certificate_digest=certificates.leaf(seat).digest if certificates is not None else "",
+        certificate_digest=digest_of(kept_certificate or certificates.leaf(seat).certificate) if certificates else "",
         dns_only=certificates is not None and site.host.name in (certificates.dns_only | certificates.public_only),
         peers=peers,
         zone=seat.zone,
@@ -208,7 +211,7 @@ def _client_ports(spec: ClusterSpec, port: int, tls_port: int) -> tuple[int, ...
     return (port, tls_port) if spec.tls.plain else (tls_port,)
 
 
-def _certificate_files(site: HostValues, certificates: Certificates) -> Iterator[File]:
+def _certificate_files(site: HostValues, certificates: Certificates, *, kept: bool) -> Iterator[File]:
     """The CAs that the servers trust, and the servers' certificate.
 
     The certificate and its key are in one file, so that both are replaced at the same moment.
@@ -216,7 +219,8 @@ def _certificate_files(site: HostValues, certificates: Certificates) -> Iterator
     mode, owner = ("0640", "root") if site.user else ("0600", "")
     for path in (site.paths.ca, site.paths.trusted(certificates.ca_name)):
         yield File(path, certificates.ca, owner, site.user, mode)
-    yield File(site.paths.certificate, certificates.hosts[site.host.name].pem, owner, site.user, mode, secret=True)
+    pem = certificates.hosts[site.host.name].pem
+    yield File(site.paths.certificate, pem, owner, site.user, mode, secret=True, kept=kept)
 
 
 def _files(site: HostValues, running: Running) -> Iterator[File]:

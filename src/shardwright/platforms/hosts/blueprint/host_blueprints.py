@@ -27,6 +27,7 @@ from shardwright.platforms.hosts.blueprint.model import (
     PackageSource,
     ProgramSource,
 )
+from shardwright.platforms.hosts.blueprint.paths import HostPaths
 from shardwright.platforms.hosts.bundle.facts import BundleFacts
 from shardwright.platforms.hosts.state.kernel_settings import allows_user_namespaces, forbids_huge_pages
 from shardwright.platforms.hosts.state.model import HostState
@@ -44,6 +45,7 @@ class _Traits(NamedTuple):
     user_namespaces: bool = True
     huge_pages: bool = True
     version: str = ""
+    kept_certificate: str = ""
 
 
 class HostBlueprints:
@@ -75,8 +77,20 @@ class HostBlueprints:
         if self._bundle is not None and version == self._bundle.version:
             version = ""
         traits = _Traits(bool(state.selinux), allows_user_namespaces(state), not forbids_huge_pages(state), version)
+        traits = traits._replace(kept_certificate=self._kept_certificate(host, state))
         manager = state.manager if state.manager in self._specs else next(iter(self._specs))
         return self._blueprint(host, manager, traits)
+
+    def _kept_certificate(self, host: HostSpec, state: HostState) -> str:
+        """The host's certificate, if another checkout has issued it and it may stay. Its key never leaves the host."""
+        wanted, certificate = self._certificates, state.trust[1]
+        if wanted is None or certificate == wanted.hosts[host.name].certificate:
+            return ""
+        if state.wrong_key or state.path(HostPaths.of(self._spec).certificate).kind != "file":
+            return ""
+        from shardwright.server.certificates import keeps  # slow to import, and rarely needed
+
+        return certificate if keeps(wanted, host.name, certificate) else ""
 
     def _blueprint(self, host: HostSpec, manager: ServiceManager, traits: _Traits) -> Blueprint:
         key, spec = (host.name, manager, traits), self._specs[manager]

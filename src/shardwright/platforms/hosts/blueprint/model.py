@@ -89,7 +89,8 @@ class Directory:
 class File:
     """A file with its complete text. The content of a `secret` file never appears in a diff or log.
 
-    If `owner` and `group` are empty, the file belongs to the user who runs the deploy.
+    If `owner` and `group` are empty, the file belongs to the user who runs the deploy. If it is `kept`, the text on the
+    host is as good as `content`, and stays.
     """
 
     path: str
@@ -98,6 +99,7 @@ class File:
     group: str
     mode: str
     secret: bool = False
+    kept: bool = False
 
 
 @dataclass(frozen=True, slots=True)

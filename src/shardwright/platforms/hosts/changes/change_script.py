@@ -210,6 +210,8 @@ class _Writer:
     def step(self, number: int, change: Change) -> str:
         """The shell lines for one change."""
         match change.action:
+            case File(kept=True) as file:
+                return self._call("step", number, "put_again", file.path, file.owner, file.group, file.mode)
             case File() as file:
                 return self._file(number, file)
             case ReplaceUsers(file):

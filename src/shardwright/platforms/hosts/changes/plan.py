@@ -311,7 +311,7 @@ def file_changes(files: tuple[File, ...], state: HostState) -> Iterator[Change]:
     """The changes that give the host these files."""
     for file in files:
         now = state.path(file.path)
-        if now.kind != "file" or now.sha256 != sha256_of(file.content):
+        if now.kind != "file" or (not file.kept and now.sha256 != sha256_of(file.content)):
             yield Change(Stage.FILES, f"{'write' if now.kind == 'absent' else 'rewrite'} {file.path}", file)
         elif wrong := _wrong(file, now):
             yield Change(Stage.FILES, f"set {wrong} of {file.path}", file)

@@ -60,6 +60,11 @@ put() { # <path> <owner> <group> <mode>, base64 on stdin: whole or not at all
   fi
 }
 
+put_again() { # like `put`, but the file keeps its text
+  encoded=$(with_file "$1" base64) || return 1
+  printf '%s\n' "$encoded" | put "$@"
+}
+
 put_users() { # like `put`, but stdin has only `user` lines, which replace those of the same users
   base64 -d >"$work/users" || return 1
   # shellcheck disable=SC2016  # for awk

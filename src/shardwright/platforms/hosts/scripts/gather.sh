@@ -307,6 +307,9 @@ certificates_in() { # FILE: without keys and other text; lines end in |
 part_trust() { # whom the servers trust and what they show
   [ -s "$SW_CA" ] || return 0
   say trust "$(certificates_in "$SW_CA")" "$(certificates_in "${SW_CA%/*}/server.pem")"
+  of_key=$(openssl pkey -in "${SW_CA%/*}/server.pem" -passin pass: -pubout 2>/dev/null) || true
+  of_certificate=$(openssl x509 -in "${SW_CA%/*}/server.pem" -noout -pubkey 2>/dev/null) || true
+  [ "$of_key" = "$of_certificate" ] || say wrong-key yes
 }
 
 part_instances() {

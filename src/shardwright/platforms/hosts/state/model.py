@@ -346,6 +346,7 @@ class HostState:
         stale: mount points with a stale NFS file handle, and instances whose data or working directory has one.
         restoring: instances that keep clients out, because a backup is being restored into them.
         trust: the CAs that the servers trust, and the host's certificate, as PEM; empty without TLS.
+        wrong_key: whether the file of that certificate lacks its key.
         adopted: ports of all servers of this cluster that a deploy has set up on the host, as the guard has noted them.
         sentinel_ports: those of `adopted` that have the configuration of a Sentinel.
         expected_marks: for each of these ports, the mark that the guard has given its directory.
@@ -448,6 +449,7 @@ class HostState:
     stale: tuple[str, ...] = ()
     restoring: tuple[str, ...] = ()
     trust: tuple[str, str] = ("", "")
+    wrong_key: bool = False
     adopted: tuple[int, ...] = ()
     sentinel_ports: tuple[int, ...] = ()
     expected_marks: tuple[tuple[int, str], ...] = ()

@@ -143,6 +143,7 @@ class _Reader:
             moved=tuple((_number(r[0]), (r[1], r[2])) for r in self.all("moved")),
             appendonly=tuple((r[0], r[1].strip("\"'")) for r in self.all("appendonly") if r[1]),
             trust=next(((r[0].replace("|", "\n"), r[1].replace("|", "\n")) for r in self.all("trust")), ("", "")),
+            wrong_key=bool([*self.all("wrong-key")]),
             clients=tuple((r[0], (int(r[1]), int(r[2]))) for r in self.all("clients")),
             modules=tuple(r[0] for r in self.all("module")),
             dh_unreadable=bool([*self.all("dh-unreadable")]),
