@@ -195,7 +195,9 @@ class Series:
         else:  # cluster.yml can't mark one port as leaving: the operator stops it
             deployment.script("service", "stop", deployment.ports[-1])
             deployment.replicas = 2
-        self._deploy(fault, result)
+        # A later run can't tell a spare that an interrupted one has emptied from one that applications rely on.
+        stops_spares = deployment.sharded and deployment.engine["product"] == "redis"
+        self._deploy(fault, result, *["disconnects-clients"] * stops_spares)
         deployment.most_replicas = deployment.replicas
 
     def _slow_imports(self):

@@ -10,6 +10,7 @@ Choose with -k, such as ``-k 'far and cluster and valkey'``. The slow cases most
 import pytest
 from tests.kit.conditions.table import CONDITIONS
 from tests.kit.conditions.under_condition import JOURNALS, under
+from tests.kit.processes import working_in
 
 pytestmark = [pytest.mark.engine, pytest.mark.long, pytest.mark.timeout(3600)]
 
@@ -91,6 +92,8 @@ def test_growing_and_shrinking(made, condition):
             if condition == "full-store":  # a shrink must leave a reserve
                 made.spec["settings"]["maxmemory"] = "80mb"
             made.must("deploy", ".", *["--allow", "evicts-keys"] * made.condition.evicts)
+    if made.sharded:  # the spares of Redis have stopped
+        made.ports = [port for port in made.ports if working_in(made.base / f"data/{made.name}/{port}")]
     made.assert_kept()
 
 

@@ -20,7 +20,8 @@ exporter: {{listen: host}}
 
 
 def output_of(project, line):
-    assert (done := project.type(line)).code == 0, done
+    done = project.type(line)
+    assert done.code == 0, done
     return done.out
 
 
