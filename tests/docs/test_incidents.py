@@ -53,7 +53,7 @@ def test_explain_names_the_sections_about_a_code() -> None:
         ("ResponseError: OOM command not allowed when used memory > 'maxmemory'.", "## Out of memory"),
         ("ERR max number of clients reached", "## Too many clients"),
         ("WRONGPASS", "## Connect clients"),
-        ("upgrade", "# Changing settings, the version or the engine"),
+        ("update", "# Upgrade Redis or Valkey"),
         ("rpo", "# How data can still be lost"),
         ("handover", "# Switchover: make a replica the primary"),
     ],

@@ -40,7 +40,7 @@ def _no_limits_in_real_time(monkeypatch: pytest.MonkeyPatch) -> None:
 
 
 def unexcused(case: Case) -> dict[str, str]:
-    """The flaws of a case, without those of the windows in docs/recover/crash.md."""
+    """The flaws of a case, without those of the windows in docs/recover/guard-limits.md."""
     trial = trial_of(case)
     flaws = trial.play()
     if isinstance(trial, SentinelTrial):

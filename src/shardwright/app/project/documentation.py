@@ -58,7 +58,7 @@ def term(words: str) -> str | None:
     """Return what the manual says about a word of the glossary, or about an error of the engine; None if it has neither.
 
     Args:
-        words: such as ``upgrade``, ``CLUSTERDOWN``, or the whole message of a client library.
+        words: such as ``reshard``, ``CLUSTERDOWN``, or the whole message of a client library.
     """
     for names, meaning, link in _rows("clients", "Errors of the engine"):
         # Alone, a word such as "busy" may be typed in any case. In a message, only the engine's capitals are meant.

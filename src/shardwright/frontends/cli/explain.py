@@ -31,7 +31,7 @@ class _WithTopics(click.Command):
 def explain(code: str) -> None:
     """Explain an error code, or print a manual page.
 
-    For example: majority-lost, an error of the engine such as CLUSTERDOWN, a word such as upgrade, the page growing,
+    For example: majority-lost, an error of the engine such as CLUSTERDOWN, a word such as reshard, the page growing,
     or a link from a page, such as growing.md#replace-a-lost-host
     """
     from shardwright.app.project.documentation import incidents_with, page, term
