@@ -9,6 +9,7 @@ from tests.kit.fake_kubernetes.runs import Deployment
 
 from shardwright.adapters.certificate_files import certificates_of
 from shardwright.errors import PlanError
+from shardwright.model.run import Command
 
 
 @pytest.fixture
@@ -55,3 +56,23 @@ def test_a_first_deploy_asks_before_it_takes_the_ca_of_another_namespace(deploym
     assert "cache-tls" not in deployment.api.objects.get("Secret", {})
     assert deployment.deploy(allow=("starts-second-cluster",)).report.healthy
     assert not deployment.deploy(dry=True).changed
+
+
+def test_a_checkout_without_the_ca_replaces_it_only_after_a_removal(deployment):
+    assert deployment.deploy().report.healthy
+    first = in_secret(deployment)
+    with deployment.connection() as api:
+        for kind in ("StatefulSet", "Pod"):
+            for name in [*deployment.api.objects[kind]]:
+                api.delete(kind, name)
+    deployment.clock.sleep(120)
+    assert not deployment.api.objects["Pod"]
+    shutil.rmtree("tls")
+    assert deployment.deploy(dry=True).error.code == "tls-other-ca"
+    with pytest.raises(PlanError, match="trust a CA other than"):
+        deployment.deploy()
+    assert in_secret(deployment) == first
+
+    deployment.run(Command.REMOVE)
+    assert deployment.deploy().report.healthy
+    assert in_secret(deployment) in Path("tls/pods.pem").read_text()

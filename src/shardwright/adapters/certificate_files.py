@@ -68,7 +68,7 @@ LOOPBACK = ("127.0.0.1", "localhost")
 SECRET_FIELDS = ("tls.crt", "tls.key", "ca.crt")
 """The fields of a Secret with a certificate, as cert-manager writes them."""
 NEW_CA = ".new-ca"
-"""An empty file beside a new CA. It stays until a deploy has told the user to keep a copy of the key."""
+"""A copy of a new CA's certificate. It stays until a deploy has told the user to keep a copy of the key."""
 ISSUED = ".issued"
 """The file with a line for each host whose certificate has been in the directory. Releases up to 0.7.0 wrote none."""
 REPLACES = "# The next deploy replaces the certificate of the servers with this one.\n"
@@ -247,7 +247,8 @@ def _made(spec: ClusterSpec, tls: Tls) -> Certificates:
             hosts[name] = _leaf(path, ca, trusted, known, now, replaces=is_deleted)
             if in_ci() or REPLACES not in path.read_text("utf-8-sig"):
                 keepable[name] = known
-        _write(record, "".join(f"{name}\n" for name in sorted({*issued, *names})), 0o600)
+        if not record.exists() or not issued.issuperset(names):
+            _write(record, "".join(f"{name}\n" for name in sorted({*issued, *names})), 0o600)
         client = directory / f"{CLIENT}.pem"
         _leaf(client, ca, trusted, (CLIENT,), now)
         for user in spec.security.others if tls.certificate_users else ():
@@ -439,7 +440,7 @@ class _OwnCa:
         elif not pending.exists():
             hint = "copy that file from where the CA was made; or delete the key to get a new CA"
             raise self._error(f"a key without {self.certificate}", hint)
-        _write(self.certificate.with_name(NEW_CA), "", 0o600)
+        _write(self.certificate.with_name(NEW_CA), pending.read_text("utf-8"), 0o600)
         pending.replace(self.certificate)
 
     @property

@@ -83,7 +83,7 @@ class Environment:
     """The spec at `path`, its warnings, and everything that follows from the spec.
 
     `seats` and `places` are the servers and addresses that a platform has found; None: those that `cluster.yml`
-    declares. `in_secret` has the certificates of the Secret that `tls.secret` names, or of a CA that is in a Secret.
+    declares. `in_secret` has the certificates of the Secret that `tls.secret` names, or those of `tls: true` in pods.
 
     A spec that was given as a mapping has its `text`, and a `path` in the working directory where no file is. `origin`
     is the inventory that gave the hosts; None if the spec lists them. For `allowed` and `makes_ca`, see

@@ -165,4 +165,53 @@ def test_ansible_asks_before_it_shares_the_ca(local: Local) -> None:
     assert not (local.base / "production/config").exists()
     allowed = played.play("-e", "shardwright_allow=starts-second-cluster")
     assert allowed.code == 0, allowed
+    assert "127.0.0.2" in openssl("x509", "-noout", "-subject", "-in", local.directory / "tls/here.pem")
     assert played.play().changed_nothing
+
+
+@pytest.mark.long
+def test_a_checkout_without_the_ca_does_not_give_stopped_servers_a_new_one(local: Local) -> None:
+    local.write(standalone(local))
+    succeeds(local, "deploy")
+    succeeds(local, "stop", "--allow", "stops-servers")
+    clone = Clone(local, ci=False)
+    shutil.rmtree(clone.directory / "tls")
+    for verb in ("plan", "deploy"):
+        refused = clone.shardwright(verb, ".")
+        assert refused.code == 4, refused
+        assert "[tls-other-ca]" in refused.out + refused.err
+    played = Played(clone.directory, (clone.directory / "cluster.yml").read_text()).play()
+    assert played.code != 0, played
+    assert "tls-other-ca" in played.out + played.err
+    shutil.copytree(local.directory / "tls", clone.directory / "tls", dirs_exist_ok=True)
+    assert "tls-new-ca" not in succeeds(clone, "deploy")
+    assert answers(local.ports[0], local.directory / "tls/ca.crt")
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("way", ["change", "remove", "reinstall"])
+def test_stopped_servers_get_a_new_ca_on_purpose(local: Local, way: str) -> None:
+    tls = local.directory / "tls"
+    local.write(standalone(local))
+    succeeds(local, "deploy")
+    old_copy = shutil.copytree(tls, local.directory / "old")
+    succeeds(local, "stop", "--allow", "stops-servers")
+    if way == "change":
+        begin_change_of_ca(local)
+        for path in tls.glob("*.pem"):
+            path.unlink()
+    elif way == "remove":
+        shutil.rmtree(tls)
+        succeeds(local, "remove")
+    else:
+        shutil.rmtree(tls)
+        shutil.rmtree(local.base)
+    succeeds(local, "deploy")
+    assert answers(local.ports[0], tls / "ca.crt")
+
+    succeeds(local, "stop", "--allow", "stops-servers")
+    shutil.rmtree(tls)
+    old_copy.rename(tls)
+    refused = local.shardwright("deploy", ".")
+    assert refused.code == 4, refused
+    assert "[tls-other-ca]" in refused.out + refused.err

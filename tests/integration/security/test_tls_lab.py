@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import shutil
 import signal
 import subprocess
 import sys
@@ -71,6 +72,32 @@ def test_a_stopped_cluster_takes_tls_and_keeps_its_data(lab: Lab, tmp_path: Path
     result = cluster.run()
     assert result.proved, result
     assert ask(hosts[0], "-c", "GET", "kept") == "yes"
+
+
+def test_a_stopped_host_gets_another_ca_only_if_the_others_have_it(lab: Lab, tmp_path: Path) -> None:
+    hosts = lab.fresh(3)
+    cluster = Deployed(tmp_path, hosts, "bundled", "tls: true")
+    assert cluster.run().proved
+    tls, away = tmp_path / "tls", hosts[2]
+    old = shutil.copytree(tls, tmp_path / "old")
+    away.exec(f"cp -a {CONFIG}/ca.crt {CONFIG}/server.pem /root/")
+    assert cluster.run("remove", "--data", "allow=stops-servers").code == 0
+    shutil.rmtree(tls)
+    assert cluster.run().proved
+    # The host is as if it had been off during that change.
+    away.exec(f"systemctl stop shardwright-trial@6379 && cp -a /root/ca.crt /root/server.pem {CONFIG}/")
+
+    current = tls.rename(tmp_path / "current")
+    refused = cluster.shardwright("deploy", ".", "--limit", away.name)
+    assert refused.code == 4, refused
+    assert "[tls-other-ca]" in refused.err
+    assert away.exec(["cat", f"{CONFIG}/ca.crt"]).stdout == (old / "ca.crt").read_text()
+
+    shutil.rmtree(tls)
+    current.rename(tls)
+    caught_up = cluster.shardwright("deploy", ".", "--limit", away.name)
+    assert caught_up.code == 0, caught_up
+    assert away.exec(["cat", f"{CONFIG}/ca.crt"]).stdout == (tls / "ca.crt").read_text()
 
 
 def test_a_running_cluster_takes_tls_and_a_server_starts_again_with_it(lab: Lab, tmp_path: Path) -> None:

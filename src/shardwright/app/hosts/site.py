@@ -20,6 +20,7 @@ from shardwright.app.hosts.member_identity import identified_on_hosts
 from shardwright.app.hosts.memory_share import measured_on_hosts
 from shardwright.app.hosts.pending_settings import PendingSettings
 from shardwright.app.hosts.run_hosts import RunHosts
+from shardwright.app.hosts.unknown_ca import unknown_ca
 from shardwright.app.job import Job
 from shardwright.app.session import NewSession
 from shardwright.app.shared_ca import shared_ca_hazards
@@ -328,6 +329,7 @@ class HostSite(RunHosts, KeepsDisks, KeepsLook, StartsServers, SwitchesBus):
         if error := saved_layout.other_mode(spec, data):  # the others are its effects, and a rebuild ends them all
             return [error]
         shared = (
+            unknown_ca(self.session, seen),
             stale_sentinels(starmap(saved_roles, seen)),
             older_engines(starmap(host_engine, seen)),
             self.pending.bus_refusal(self._left_out) if not own else None,

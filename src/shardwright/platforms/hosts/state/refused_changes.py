@@ -12,7 +12,7 @@ the same.
 from __future__ import annotations
 
 import shlex
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 from ipaddress import ip_address
 
 from shardwright.engines import Blocked, Version, VersionRange, blocked, identify_binary
@@ -245,13 +245,32 @@ def _encryption(who: str, blueprint: Blueprint, state: HostState) -> Iterator[Sh
         )
     encrypted = any(now[1] and wanted[1] for _, now, wanted in changed)
     if encrypted and not other and not _trust_each_other(state.trust, contents, blueprint.ca):
-        yield PlanError(
-            "tls-other-ca",
-            f"{who}: its servers trust another CA than cluster.yml names: they and their clients would refuse each other",
-            hint="if shardwright made the CA, copy the directory tls from the machine that first deployed the cluster "
-            "and put it beside cluster.yml; else write both CAs into the file of tls.ca, and deploy that first:  "
-            f"shardwright explain tls: Change the CA; or {STOP_FIRST}",
-        )
+        yield other_ca(who)
+
+
+def strangers_to_ca(seen: Iterable[tuple[Blueprint, HostState]]) -> list[str]:
+    """The hosts that have servers with certificates, running or not; empty if any of them accepts the wanted CA."""
+    hosts = []
+    for blueprint, state in seen:
+        has_servers = any(state.path(server.config).kind == "file" for server in blueprint.servers)
+        if not has_servers or not all(state.trust):
+            continue
+        contents = {file.path: file.content for file in blueprint.files}
+        if _trust_each_other(state.trust, contents, blueprint.ca):
+            return []  # the others have missed a change of the CA
+        hosts.append(blueprint.host)
+    return hosts
+
+
+def other_ca(who: str) -> PlanError:
+    """The refusal of a CA that these hosts don't trust."""
+    return PlanError(
+        "tls-other-ca",
+        f"{who}: its servers trust another CA than cluster.yml names: they and their clients would refuse each other",
+        hint="if shardwright made the CA, copy the directory tls from the machine that first deployed the cluster "
+        "and put it beside cluster.yml; else write both CAs into the file of tls.ca, and deploy that first:  "
+        f"shardwright explain tls: Change the CA; or {STOP_FIRST}",
+    )
 
 
 def _trust_each_other(had: tuple[str, str], files: Mapping[str, str], ca: str) -> bool:

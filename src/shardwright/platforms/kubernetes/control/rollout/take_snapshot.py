@@ -24,6 +24,7 @@ from shardwright.platforms.kubernetes.control.rollout.trials import engine_in
 from shardwright.platforms.kubernetes.control.storage.restores import is_closed
 from shardwright.platforms.kubernetes.control.storage.volumes import read_claims
 from shardwright.platforms.kubernetes.image_change import depends_on_version, version_of_image, with_new_settings
+from shardwright.platforms.kubernetes.manifests import tls_secret
 from shardwright.platforms.kubernetes.ownership import MARK, labels_of
 from shardwright.platforms.kubernetes.pod_names import declared_names, pods_of
 from shardwright.platforms.kubernetes.snapshot import Snapshot
@@ -63,7 +64,7 @@ def completed(api: Api, snapshot: Snapshot, blueprint: Blueprint, allowed: Colle
         classes=if_allowed(lambda: api.objects("StorageClass")) if needs_class(spec, claims, blueprint.classes) else (),
         limit_ranges=() if pods_of(spec).memory else if_allowed(lambda: api.objects("LimitRange")) or (),
         other_namespaces=_other_namespaces(api, spec, of_chart=of_chart) if is_new else {},
-        trusted_cas=_trusted_cas(api, snapshot) if blueprint.certificates is not None else (),
+        trusted_cas=_trusted_cas(api, spec, snapshot) if blueprint.certificates is not None else (),
         version=_engine_version(api, spec, snapshot),
         of_chart=of_chart,
         predates_marks=bool(unseen_claims(claims)) and _predates_marks(api, spec.name),
@@ -83,7 +84,7 @@ def _other_namespaces(api: Api, spec: ClusterSpec, *, of_chart: bool) -> dict[st
     return {other: api.get("PersistentVolume", f"{other}-{pod}") if has_export else None for other in others}
 
 
-def _trusted_cas(api: Api, snapshot: Snapshot) -> list[list[str]]:
+def _trusted_cas(api: Api, spec: ClusterSpec, snapshot: Snapshot) -> list[list[str]]:
     """The current CA of the pods is in the Secret that their StatefulSets name."""
     templates = [one["spec"]["template"] for one in snapshot.sets.values()]
     volumes = [volume for template in templates for volume in template["spec"].get("volumes") or ()]
@@ -99,7 +100,18 @@ def _trusted_cas(api: Api, snapshot: Snapshot) -> list[list[str]]:
             if not text and any(pod.answers for pod in snapshot.pods.values()):
                 raise
         cas.append((text or in_pods().get("ca.crt", "")).splitlines())  # the Secret may be deleted
-    return cas or [in_pods().get("ca.crt", "").splitlines()]  # so may the StatefulSets
+    return cas or [(in_pods().get("ca.crt") or _left_ca(api, spec)).splitlines()]  # so may the StatefulSets
+
+
+def _left_ca(api: Api, spec: ClusterSpec) -> str:
+    """The CA of `tls: true` that clients still trust after somebody has deleted the pods. A removal deletes its Secret."""
+    # A removal keeps the Secrets of an unfinished restore, so it could not end a refusal.
+    if spec.tls is None or spec.tls.secret or is_closed(api, spec.name):
+        return ""
+    own = {secret["metadata"]["name"] for secret in read_objects(api, "Secret", spec.name)}
+    if tls_secret(spec) not in own:
+        return ""
+    return secret_fields(api, tls_secret(spec)).get("ca.crt", b"").decode("utf-8", "replace")
 
 
 def _engine_version(api: Api, spec: ClusterSpec, snapshot: Snapshot) -> Version | None:

@@ -1,0 +1,44 @@
+"""Refuses to give stopped servers a CA that their clients have never seen.
+
+A checkout without the CA's directory makes a new CA, and an old copy of that directory has a former one. Running servers
+refuse both, host by host. A stopped host can't decide alone, because it may be the one that has missed a change of the CA.
+To get a new CA on purpose, users run `remove`, which deletes the certificates of the hosts.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from shardwright.app.session import Session
+from shardwright.errors import PlanError
+from shardwright.model.wording import listed
+from shardwright.platforms.hosts.blueprint.model import Blueprint
+from shardwright.platforms.hosts.state.model import HostState
+from shardwright.platforms.hosts.state.refused_changes import other_ca, strangers_to_ca
+
+
+def unknown_ca(session: Session, seen: Sequence[tuple[Blueprint, HostState]]) -> PlanError | None:
+    """The refusal, unless a host in `seen` accepts the CA of the directory, or a server of another host uses it."""
+    environment = session.environment
+    tls = environment.spec.tls
+    # The files of `tls.ca` are the user's own choice.
+    if tls is None or tls.ca or not session.verb.installs:
+        return None
+    strangers = strangers_to_ca(seen)
+    if not strangers:
+        return None
+    refusal = other_ca(listed(strangers))
+    seen_hosts = {blueprint.host for blueprint, _ in seen}
+    unseen = [seat for seat in environment.mode.processes if seat.host not in seen_hosts]
+    if not unseen:
+        return refusal
+    from shardwright.server.certificates import trusts  # slow to import
+
+    with session.context() as context:
+        renewal = context.certificates
+        assert renewal is not None
+        served = renewal.served(unseen)
+    if any(trusts(renewal.wanted.ca, certificate) for certificate in served.values()):
+        return None
+    refusal.hint = f"if these hosts have missed a change of the CA, deploy to all hosts. Otherwise: {refusal.hint}"
+    return refusal
