@@ -41,7 +41,7 @@ def print_drift(drifts: Iterable[Drift], console: Console) -> None:
     for (truth, *rest), where in places.items():
         shown = ", ".join(where) if len(where) < 4 else f"{len(where)} of them: {where[0]} to {where[-1]}"
         rows.append([truth, shown, *rest])
-    tables = [_table(("truth", "where", "what", "wanted", "found", "fixed by"), rows, w) for w in ("", "truth")]
+    tables = [_table(("kind", "where", "what", "wanted", "found", "fixed by"), rows, w) for w in ("", "kind")]
     if table := next((t for t in tables if _fits(t, console)), None):
         _print_whole(table, console)
     else:

@@ -85,7 +85,7 @@ def test_haproxy_accepts_its_configuration(tmp_path):
         (True, "run_id:deposed", "does not follow the primary"),
         (True, IN_SYNC.replace("2.1", "2.3"), "does not follow the primary"),
         (True, IN_SYNC.replace(":up", ":down"), "has no link"),
-        (True, IN_SYNC.replace(":100", ":0"), "a held replica"),
+        (True, IN_SYNC.replace(":100", ":0"), "excluded from failover"),
     ],
 )
 def test_verify_judges_the_server_that_answers(has_replicas, info, fault):

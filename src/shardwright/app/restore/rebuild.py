@@ -257,7 +257,10 @@ def damaged_files(session: Session) -> tuple[SetAside, ...]:
     damages = {seat: disk.damage for seat, disk in disks.items() if disk.damage}
     hazards = []
     for seat, damage in damages.items():
-        text = f"{seat} has damaged files ({damage}). They go aside, and the writes since the backup are lost"
+        text = (
+            f"{seat} has damaged files ({damage}). They are moved into its directory aside/, "
+            "and the writes since the backup are lost"
+        )
         hazards.append(Hazard(HazardKind.LOSES_SHARD, seat.name, text))
     if refusal := missing_consent(hazards, session.request.allow, "the restore"):
         assert isinstance(refusal, ConsentError)

@@ -106,7 +106,9 @@ class KeyWatch:
                 f"this run found {count(lost.lasting_keys, 'key')} on {lost.seat}, and ends with {left:,} on "
                 f"{listed(copy.seat for copy in leaders)}; nothing shows that clients have deleted them"
             )
-            hint = f"see whether another server has replaced the data, and kept files aside:  {LOGS_LINE}"
+            hint = (
+                f"see whether another server has replaced the data, and whether the old files were kept:  {LOGS_LINE}"
+            )
             yield Finding("keys-lost", Severity.ERROR, name if lost.slots == ALL_SLOTS else str(lost.slots), text, hint)
 
     def _remember(self, copies: Iterable[ShardCopy]) -> None:

@@ -68,7 +68,7 @@ class LeaderWatch:
                 f"This run first found: {described(leader)}; {described(older)}"
             )
             hint = (
-                f"{leader.name} keeps its former files aside. To see the command that imports their keys:  "
-                f"shardwright verify {ENVIRONMENT}"
+                f"{leader.name} keeps its former data files in its directory aside/. "
+                f"To see the command that imports their keys:  shardwright verify {ENVIRONMENT}"
             )
             yield Finding("keys-lost", Severity.ERROR, leader.name, text, hint)

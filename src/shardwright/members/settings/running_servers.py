@@ -148,7 +148,10 @@ def _settings(wanted: Wanted, seat: Seat, server: ObservedServer) -> Iterator[Fi
     if is_held(server):
         settings = without_hold(settings)
         if COPY_ON_REQUEST.pair in server.settings.items():
-            message = f"{seat} has started without data, so it is held: the run that added it has not released it"
+            message = (
+                f"{seat} has started without data, so it is held, with temporary settings for its first sync: "
+                "the run that added it has not released it"
+            )
         else:
             message = (
                 f"{seat} has started without data, so it is held: no replica can sync from it, and it can't be elected"

@@ -90,7 +90,7 @@ def _fault(proxy: Seat, answer: Answer, topology: Topology, state: State) -> str
         return "a server answers that does not follow the primary"
     if info.get("master_link_status") != "up":
         return "a replica answers that has no link to the primary"
-    return "a held replica answers" if info.get("slave_priority") == "0" else ""
+    return "a replica answers that is excluded from failover" if info.get("slave_priority") == "0" else ""
 
 
 def _has_synced_replica(state: State) -> bool:

@@ -184,5 +184,5 @@ ask_guard() { # <guard> <port>...: check before the stop that it can start again
 agrees() { # <configuration> <yes or no>: the file says of appendonly what the server does; else it could come up empty
   said=$(awk '$1 == "appendonly" { gsub(/"/, "", $2); value = $2 } END { print value }' "$1")
   [ "$said" = "$2" ] || refuse restart-unsafe "$1 says appendonly '$said', and the server runs with '$2'" \
-    "run the deploy, which settles the file"
+    "run the deploy, which corrects the file"
 }
