@@ -10,6 +10,7 @@ import pytest
 import redis
 from tests.integration.clients.shrinking import KEYS, ask, assert_keys, deploy, kill, run, write_keys, write_spec
 from tests.kit.engines.releases import release_or_skip
+from tests.kit.failures.bad_disks import damage, kill_all
 from tests.kit.projects.ansible_runs import Played
 from tests.kit.projects.environments import NEXT, SHARDWRIGHT, logs_in
 from tests.kit.projects.local_cluster import claimed
@@ -195,6 +196,29 @@ def test_a_cluster_with_a_stopped_spare_is_rebuilt(local, binary):
     local.ports.sort()
     assert_keys(local)
     assert_unchanged(local)
+
+
+@pytest.mark.long
+def test_a_cluster_with_a_stopped_spare_is_restored_while_it_runs_and_over_damaged_files(local, binary):
+    spare = with_first_port_stopped(local, binary, "persistence: {aof: false}")
+    members = local.ports[:3]
+    run(local, "backup", "--to", "backups")
+    for options in ("--keys key-*", "--into running --allow serves-partial-data"):
+        for port in members:
+            ask(port, "FLUSHALL")
+        run(local, "restore", "--from", "backups", "--server", str(binary), *options.split())
+        assert_keys(local)
+        assert assert_only_members_run(local, 3) == [spare]
+
+    for port in members:
+        ask(port, "SAVE")
+    kill_all(local)
+    for port in members:
+        damage(local, port)
+    assert run(local, "restore", "--from", "backups", "--into", "new", "--allow", "loses-shard").proved
+    (stopped,) = assert_only_members_run(local, 3)
+    local.ports.remove(stopped)
+    assert_keys(local)
 
 
 @pytest.mark.long

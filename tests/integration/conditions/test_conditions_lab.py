@@ -1,7 +1,7 @@
 """The conditions of production on real hosts, for what needs them: ssh, systemd and `reboot`."""
 
 import json
-from itertools import islice
+from itertools import compress, islice
 
 import pytest
 import redis
@@ -58,7 +58,8 @@ def test_a_cluster_grows_from_afar_through_ssh_and_tls(lab, tmp_path, monkeypatc
     assert (result := made.run(timeout=900)).proved, result
     login = {"password": CANARY, "ssl": True, "ssl_ca_certs": str(tmp_path / "tls/ca.crt"), "socket_timeout": 30}
     servers = [redis.Redis(host.address, **login) for host in hosts]
-    sources = [server for server in servers if server.cluster("info")["cluster_state"] == "ok"]
+    listening = [host.exec(["ss", "-Hltn", "sport = :6379"]).stdout for host in hosts]  # the spare is stopped
+    sources = list(compress(servers, listening))
     for source in sources:
         with source.pipeline(transaction=False) as writes:
             for key in islice(own_keys(source, "far"), 3_000):
