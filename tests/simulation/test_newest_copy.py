@@ -117,6 +117,7 @@ def session_of(day: BadDay, command: Command, **options):
         name="cache",
         platform=Platform.HOSTS,
         is_plain_cache=False,
+        persistence=SimpleNamespace(aof=day.aof, save=((3600, 1),)),
         hosts=(),
     )
     return SimpleNamespace(
