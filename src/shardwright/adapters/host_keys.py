@@ -53,6 +53,11 @@ class HostKeys:
         """Whether the host's certificate, if it has one, can change the verdict."""
         return bool(self._authorities or self._revoked)
 
+    @property
+    def accepts_new(self) -> bool:
+        """Whether the ssh configuration says to accept the key of a new host."""
+        return self._login.accepts_new
+
     def ask_for_known_types(self, transport: paramiko.Transport) -> None:
         """Call this before the key exchange: a host has several keys, and shows the first that is asked for."""
         known_types = {type_of(entry.key) for entry in self._accepted}
@@ -114,6 +119,10 @@ class HostKeys:
             self._read()
             if not self.knows(key):
                 known_hosts.append(self._login.known_hosts[0], line_for(self._name, key.asbytes()))
+
+    def take_back(self, key: paramiko.PKey) -> None:
+        """Undo `save`. Raises `OSError` if the file can't be written."""
+        known_hosts.take_back(self._login.known_hosts[0], line_for(self._name, key.asbytes()))
 
     def _refuse_revoked(self, shown: bytes, certificate: Certificate | None) -> None:
         for entry in self._revoked:

@@ -191,12 +191,12 @@ Host {alias} {alias}.gate
             hosts.append((alias, {"ssh_config_file": str(self.config), **strictness}))
         return f"{group} = {hosts!r}\n"
 
-    def pyinfra(self, inventory, script, *flags):
+    def pyinfra(self, inventory, script, *flags, **more_variables):
         (self.folder / "inventory.py").write_text(inventory)
         (self.folder / "deploy.py").write_text(script)
         self.host.exec("rm -f ~deploy/reached")
         variables = {**os.environ, "HOME": str(self.folder), "PASSWORD": "a-password-that-is-long-enough"}
-        return run(PYINFRA, "-y", *flags, "inventory.py", "deploy.py", cwd=self.folder, env=variables)
+        return run(PYINFRA, "-y", *flags, "inventory.py", "deploy.py", cwd=self.folder, env=variables | more_variables)
 
     def reached(self):
         """The aliases by which `FACT` has come to the host."""
@@ -255,6 +255,63 @@ def test_a_changed_host_of_the_users_inventory_gets_no_deploy_even_from_a_second
         assert "[host-key-changed]" in result.stderr
         assert home.changed_files() == []
     assert home.host.exec("test -e /etc/shardwright", check=False).returncode == 1
+
+
+def add_new_host(home):
+    """Neither the ssh configuration nor the inventory says what to do with new hosts."""
+    home.add("new", Case(""))
+    home.config.write_text(re.sub(".*StrictHostKeyChecking.*", "", home.config.read_text()))
+
+
+@pytest.mark.parametrize(
+    "first_line", ["", pytest.param(CHECK_FIRST, marks=pytest.mark.long)], ids=["plain", "checked"]
+)
+def test_in_ci_an_unknown_host_of_the_cluster_gets_nothing_until_its_key_is_recorded(home, first_line):
+    add_new_host(home)
+    inventory = f"{first_line}\n{home.own_inventory()}"
+    result = home.pyinfra(inventory, SCRIPT + DEPLOY + FACT, CI="true")
+    assert result.returncode == 3, result.stderr
+    assert "[host-key-unknown]" in result.stderr
+    assert "outside the job" in result.stderr
+    assert home.reached() == set()
+    assert home.changed_files() == []
+    assert home.host.exec("test -e /etc/shardwright", check=False).returncode == 1
+
+    (home.folder / "new").write_text(run("ssh-keyscan", "-p", str(PORTS["plain"]), home.host.address).stdout)
+    result = home.pyinfra(inventory, SCRIPT + DEPLOY, "--dry", CI="true")
+    assert result.returncode == 0, result.stderr
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("choice", ["inventory", "configuration", "spec", "file of the spec", "outside CI"])
+def test_a_new_host_is_accepted_if_the_user_has_chosen_that(home, keys, choice):
+    add_new_host(home)
+    inventory, deploy = home.own_inventory(), DEPLOY
+    if choice == "inventory":
+        inventory = inventory.replace(
+            "'ssh_config_file'", "'ssh_strict_host_key_checking': 'accept-new', 'ssh_config_file'"
+        )
+    elif choice == "configuration":
+        home.config.write_text(f"{home.config.read_text()}  StrictHostKeyChecking accept-new\n")
+    elif choice == "spec":
+        deploy = DEPLOY.replace('"security"', '"ssh": {"strict_host_key": False}, "security"')
+    elif choice == "file of the spec":
+        (home.folder / "pinned").write_text(f"* {keys['key']}\n* {keys['rsa']}\n")
+        deploy = DEPLOY.replace('"security"', '"ssh": {"known_hosts": "pinned"}, "security"')
+    result = home.pyinfra(inventory, SCRIPT + deploy, "--dry", CI="" if choice == "outside CI" else "true")
+    assert result.returncode == 0, result.stderr
+    assert home.changed_files() == ["new"]
+
+
+@pytest.mark.long
+def test_in_ci_new_hosts_outside_the_cluster_are_left_to_pyinfra(home):
+    home.add_all(["known"])
+    cluster = home.own_inventory()
+    del home.cases["known"]
+    add_new_host(home)
+    result = home.pyinfra(cluster + home.own_inventory("web"), SCRIPT + DEPLOY, "--dry", CI="true")
+    assert result.returncode == 0, result.stderr
+    assert home.changed_files() == ["new"]
 
 
 def test_wrong_hosts_that_pyinfra_has_accepted_get_no_command(home):

@@ -6,6 +6,7 @@ from dataclasses import replace
 
 from shardwright.adapters import known_hosts, ssh_login
 from shardwright.adapters.host_keys import HostKeys as HostKeys
+from shardwright.adapters.run_metadata import in_ci as in_ci
 from shardwright.spec.model import Ssh
 
 

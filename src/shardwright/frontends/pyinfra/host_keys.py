@@ -7,6 +7,7 @@ keys too. So for a login from before our first import, that line is taken back b
 
 from __future__ import annotations
 
+from collections.abc import Iterable, Mapping
 from contextlib import suppress
 from dataclasses import dataclass, field, replace
 from functools import cache
@@ -19,7 +20,7 @@ from pyinfra.api import Host, State
 from pyinfra.api.exceptions import PyinfraError
 from pyinfra.context import ctx_state
 
-from shardwright.app.hosts.host_keys import HostKeys, keys_of, take_back_key
+from shardwright.app.hosts.host_keys import HostKeys, in_ci, keys_of, take_back_key
 from shardwright.errors import ObservationError, ShardwrightError, merged
 from shardwright.frontends.pyinfra import internals, ssh_internals
 from shardwright.frontends.pyinfra.command_line import command_line
@@ -45,6 +46,8 @@ class _Review:
 _CHECKED: WeakSet[Transport] = WeakSet()
 _REVIEWS: WeakKeyDictionary[State, _Review] = WeakKeyDictionary()
 _TURN = Semaphore()
+_NEW_KEYS: set[tuple[str, bytes]] = set()
+"""The hosts that this process has accepted as new ones, and their keys."""
 
 
 def check_host_keys() -> None:
@@ -73,6 +76,43 @@ def refuse_wrong_keys(state: State) -> None:
         raise merged(errors, subject="checks or changes")
 
 
+def refuse_new_hosts(specs: Iterable[HostSpec], hosts: Mapping[str, Host]) -> None:
+    """In CI, refuse those of a cluster's hosts that only pyinfra's default has accepted as new ones. Their keys don't stay.
+
+    A job starts without known hosts. So each of its runs would give the passwords to whichever machine answers.
+
+    Raises:
+        ObservationError: ``host-key-unknown``.
+    """
+    if not (_NEW_KEYS and in_ci()):
+        return
+    errors = []
+    for spec in specs:
+        host = hosts.get(spec.name)
+        if host is None or ssh_internals.transport_of(host) is None:
+            continue
+        # A jump host only forwards the encrypted connection.
+        for login, key in ssh_internals.shown_keys(host)[:1]:
+            if (login.name, key.asbytes()) not in _NEW_KEYS:
+                continue
+            keys = _keys(login)
+            chose_new_keys = keys.accepts_new or host.data.get("ssh_strict_host_key_checking")
+            if chose_new_keys or not spec.ssh.strict_host_key or _is_in_file_of_spec(spec, login, key):
+                continue
+            with suppress(OSError):  # then it was not saved either
+                keys.take_back(key)
+            errors.append(failed_login(spec, keys.unknown(key)))
+    if errors:
+        raise merged(errors, subject="checks or changes")
+
+
+def _is_in_file_of_spec(spec: HostSpec, login: PyinfraLogin, key: PKey) -> bool:
+    with suppress(KeyRejected):
+        if file := spec.ssh.known_hosts:
+            return _keys_in(file, login).knows(key)
+    return False
+
+
 def compare_with_spec(spec: HostSpec, host: Host) -> None:
     """Refuse a connection that contradicts `ssh.known_hosts` of the spec, unless the inventory names a file itself.
 
@@ -83,7 +123,7 @@ def compare_with_spec(spec: HostSpec, host: Host) -> None:
     if not file or host.data.get("ssh_known_hosts_file"):
         return
     for login, key in ssh_internals.shown_keys(host)[:1]:
-        keys = _keys(replace(login, files=(file,), ssh=replace(login.ssh, known_hosts=file)))
+        keys = _keys_in(file, login)
         try:
             keys.knows(key)
         except KeyRejected as error:
@@ -105,6 +145,16 @@ def misread_known_hosts(host: Host) -> ShardwrightError | None:
 
 def _keys(login: PyinfraLogin) -> HostKeys:
     return keys_of(login.name, login.ssh, hostname=login.hostname, files=login.files, saved_as=login.saved_as)
+
+
+def _keys_in(file: str, login: PyinfraLogin) -> HostKeys:
+    return _keys(replace(login, files=(file,), ssh=replace(login.ssh, known_hosts=file)))
+
+
+def _accept_new(login: PyinfraLogin, keys: HostKeys, key: PKey) -> None:
+    _NEW_KEYS.add((login.name, key.asbytes()))
+    if login.saves_new:
+        keys.save(key)
 
 
 def _before_key_exchange(login: PyinfraLogin, client: SSHClient, transport: Transport) -> None:
@@ -131,8 +181,7 @@ class _Check(MissingHostKeyPolicy):
             client.close()
             raise
         ssh_internals.announce_new_key(self._login, client, key)
-        if self._login.saves_new:
-            self._keys.save(key)
+        _accept_new(self._login, self._keys, key)
 
 
 def _before_command(host: Host) -> None:
@@ -207,7 +256,7 @@ def _settle(login: PyinfraLogin, key: PKey) -> bool:
             )
         if keys.needs_certificate:
             return False
-        if not is_known and login.saves_new:
-            keys.save(key)
+        if not is_known:
+            _accept_new(login, keys, key)
         return True
     return False

@@ -113,7 +113,10 @@ def _changed_key_hint(name: str, known_hosts: str) -> str:
 
 
 def _new_key_hint(known_hosts: str) -> str:
-    return f"get its key from a trusted place, or: ssh-keyscan HOST >> {known_hosts}, after comparing fingerprints"
+    return (
+        f"get its key from a trusted place, or: ssh-keyscan HOST >> {known_hosts}, after comparing fingerprints. For CI, "
+        "do that outside the job, and let the job copy these lines from a secret:  shardwright explain ci"
+    )
 
 
 def quoted(words: str) -> str:
