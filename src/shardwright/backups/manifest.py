@@ -25,7 +25,14 @@ PARTIAL_FORMAT = 2
 """Only for a set that lacks shards. Older versions refuse it, and can still read the whole sets of this version."""
 MODULES_FORMAT = 3
 """Only for a set of servers with modules, whole or partial. Older versions would restore it without its search indexes."""
-_FILES = (f".{MANIFEST}", SIGNATURE, ".*.done", *(n + end for n in ("*.rdb", USERS, SPEC) for end in ("", ENCRYPTED)))
+GIT_IGNORE = ".gitignore"
+_FILES = (
+    f".{MANIFEST}",
+    SIGNATURE,
+    ".*.done",
+    GIT_IGNORE,
+    *(n + end for n in ("*.rdb", USERS, SPEC) for end in ("", ENCRYPTED)),
+)
 
 
 def is_file_of_set(name: str) -> bool:

@@ -11,7 +11,7 @@ from functools import cached_property
 from pathlib import Path
 from typing import BinaryIO
 
-from shardwright.backups.manifest import MANIFEST, from_json, is_file_of_set, is_torn
+from shardwright.backups.manifest import GIT_IGNORE, MANIFEST, from_json, is_file_of_set, is_torn
 from shardwright.backups.ownership import is_named_by
 from shardwright.backups.retention import ListedSet
 from shardwright.errors import ApplyError, ObservationError, PlanError
@@ -28,7 +28,7 @@ HASHED = 1 << 20
 def create_set(directory: Path, name: str, *, shared: bool = False) -> Path:
     """Create the folder of a set below `directory`, which is created too if it is missing.
 
-    With `shared`, other users can enter a new `directory`.
+    With `shared`, other users can enter a new `directory`. Inside a checkout, Git ignores the set.
 
     Raises:
         ApplyError: ``backup-not-written``.
@@ -37,6 +37,9 @@ def create_set(directory: Path, name: str, *, shared: bool = False) -> Path:
         directory.mkdir(mode=0o755 if shared else 0o700, parents=True, exist_ok=True)
         folder = directory / name
         folder.mkdir(mode=0o700)
+        # Each set has its own file: `directory` may be the project itself, with a file of the user's.
+        if any(os.path.exists(parent / ".git") for parent in folder.resolve().parents):
+            (folder / GIT_IGNORE).write_text("# Written by shardwright: a backup has all your data.\n*\n")
         return folder
 
 
