@@ -50,7 +50,7 @@ def test_a_host_can_mount_its_own_directory_and_no_other(
     monkeypatch.setenv("SYSTEMD_SECCOMP", "0")  # NFS-Ganesha needs open_by_handle_at, which systemd-nspawn filters
     (server,), network = lab.fresh(1), network_of(lab.home)
     addresses = {"own": network.address(2), "other": network.address(3), "server": server.address}
-    project = Played(tmp_path, SPEC.format(**addresses, options="resvport"))
+    project = Played(tmp_path, SPEC.format(**addresses, options=""))
     with ExitStack() as stack:
         if kind == "kernel":
             stack.enter_context(own_kernel(server, "nfs-common"))
@@ -59,7 +59,7 @@ def test_a_host_can_mount_its_own_directory_and_no_other(
         play(project, server, kind)
         guest = stack.enter_context(Guest(lab.home / kind, network, 2))
 
-        project.write(SPEC.format(**addresses, options=""))
+        project.write(SPEC.format(**addresses, options="noresvport"))
         load.cache_clear()
         host = Host(guest, tmp_path / "cluster.yml")
         failure = host.apply(Stage.MOUNTS).failure
@@ -75,3 +75,16 @@ def test_a_host_can_mount_its_own_directory_and_no_other(
         code, _, said = guest.run(None, f"mount -t nfs4 {server.address}:/export/other /mnt", "", 100)
         assert code, said
         server.ssh("test -d /export/other")
+
+        # The spec now has the default, but the host's mount still uses its port above 1023.
+        project.write(SPEC.format(**addresses, options=""))
+        assert "/export/own stays insecure" in str(play(project, server, kind))
+        guest.exec("echo again >/srv/data/by-root && sync /srv/data/by-root", timeout=200)
+        guest.exec("umount /srv/data", timeout=200)
+        load.cache_clear()
+        assert Host(guest, tmp_path / "cluster.yml").apply(Stage.MOUNTS).failure is None
+        assert "stays insecure" not in str(play(project, server, kind))
+        assert guest.exec("echo last >/srv/data/by-root && cat /srv/data/by-root", timeout=200) == "last\n"
+        guest.exec("umount /srv/data", timeout=200)
+        code, _, said = guest.run(None, f"mount -t nfs4 -o noresvport {server.address}:/export/own /mnt", "", 100)
+        assert code, said

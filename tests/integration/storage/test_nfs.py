@@ -83,7 +83,8 @@ def test_data_on_nfs_has_the_right_owner_and_a_mark_of_its_export(lab: Lab, nfs:
         state = measure(host.access, host.host, host.blueprint, host.server.data, StorageUse.DATA)
         assert state.faults == ()
         assert state.mount.source == f"{nfs.address}:/export/h1"
-        assert {"vers=4.1", "hard", "noresvport"} <= set(state.mount.options.split(","))
+        assert {"vers=4.1", "hard"} <= set(state.mount.options.split(","))
+        assert "noresvport" not in state.mount.options
         assert state.sync is not None
         assert "data-on-nfs" in {finding.code for finding in judge(state, "everysec")}
 

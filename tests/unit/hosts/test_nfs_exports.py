@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from shardwright.errors import PlanError
-from shardwright.platforms.hosts.storage.nfs_exports import exports_of
+from shardwright.platforms.hosts.storage.nfs_exports import Export, exports_of, keep_insecure
 from shardwright.spec.load import loads
 
 SPEC = """\
@@ -15,7 +15,7 @@ security: {open: true}
 hosts: [{name: a, address: "fd00::a", instances: 3}, {name: b, address: "fd00::b", instances: 3}]
 storage:
   - {use: data, path: /srv/data, server: "fd00::1", export: "/export/{host}/"}
-  - {use: backup, path: /srv/backup, server: "fd00::1", export: /backup, options: [resvport]}
+  - {use: backup, path: /srv/backup, server: "fd00::1", export: /backup, options: [noresvport]}
   - {use: backup, path: /srv/far, server: far, export: /far}
 """
 
@@ -23,12 +23,47 @@ storage:
 def test_each_directory_is_exported_only_to_those_who_mount_it() -> None:
     found = exports_of(loads(SPEC)[0], "fd00::1", ["fd00::c"])
     assert [(export.path, export.clients, export.insecure) for export in found] == [
-        ("/export/a", ["fd00::a"], True),
-        ("/export/b", ["fd00::b"], True),
-        ("/backup", ["fd00::a", "fd00::b", "fd00::c"], False),
+        ("/export/a", ["fd00::a"], False),
+        ("/export/b", ["fd00::b"], False),
+        ("/backup", ["fd00::a", "fd00::b", "fd00::c"], True),
     ]
 
 
 def test_a_machine_that_is_no_server_of_the_cluster_is_refused() -> None:
     with pytest.raises(PlanError, match="nothing from nfs2; its NFS servers: fd00::1, far"):
         exports_of(loads(SPEC)[0], "nfs2")
+
+
+KERNEL = '"/export/a" 10.0.0.1(rw,sync,no_subtree_check,root_squash,{})\n"/export/b" 10.0.0.2(rw,insecure)\n'
+GANESHA = """\
+EXPORT {{
+  Export_Id = 1; Path = "/export/a"; Pseudo = "/export/a";
+  PrivilegedPort = {};
+  CLIENT {{ Clients = 10.0.0.1; Access_Type = RW; }}
+}}
+EXPORT {{
+  Export_Id = 2; Path = "/export/b"; Pseudo = "/export/b";
+  PrivilegedPort = false;
+}}
+"""
+
+
+@pytest.mark.parametrize(
+    ("written", "client", "peer", "stays"),
+    [
+        (KERNEL.format("insecure"), "10.0.0.1", "10.0.0.1:40000", True),
+        (GANESHA.format("false"), "10.0.0.1", "[::ffff:10.0.0.1]:1024", True),
+        (GANESHA.format("false"), "fd00::a", "[fd00::a]:40000", True),
+        (GANESHA.format("false"), "cache-1.example.com", "10.0.0.1:40000", True),
+        (KERNEL.format("insecure"), "10.0.0.1", "10.0.0.1:1023", False),
+        (KERNEL.format("insecure"), "10.0.0.1", "10.0.0.2:40000", False),
+        (KERNEL.format("secure"), "10.0.0.1", "10.0.0.1:40000", False),
+        (GANESHA.format("true"), "10.0.0.1", "10.0.0.1:40000", False),
+        ("", "10.0.0.1", "10.0.0.1:40000", False),
+    ],
+)
+def test_an_export_stays_insecure_only_while_its_own_client_needs_that(written, client, peer, stays):
+    export = Export("/export/a", 1, [client])
+    keep_insecure([export], written, [f"0      0      10.0.0.9:2049 {peer} "])
+    assert export.insecure == stays
+    assert export.unreserved == ([client] if stays else [])

@@ -8,14 +8,23 @@ from typing import Any
 
 from shardwright.frontends.ansible import specs
 from shardwright.frontends.ansible.play import Variables
-from shardwright.platforms.hosts.storage.nfs_exports import exports_of
+from shardwright.platforms.hosts.storage.nfs_exports import exports_of, keep_insecure
 
 
-def exports(source: specs.Source, play: Variables, server: str, backup_clients: Sequence[str]) -> dict[str, Any]:
-    """The name of the cluster of a spec, and the result of `exports_of`. Reads no password.
+def exports(
+    source: specs.Source,
+    play: Variables,
+    server: str,
+    backup_clients: Sequence[str],
+    written: str,
+    connections: Sequence[str],
+) -> dict[str, Any]:
+    """The name of the cluster of a spec, and the result of `exports_of` and `keep_insecure`. Reads no password.
 
     Raises:
         ShardwrightError: the spec has mistakes, or mounts nothing from this server.
     """
     spec = specs.load(source, play, passwords=False).spec
-    return {"cluster": spec.name, "exports": [asdict(export) for export in exports_of(spec, server, backup_clients)]}
+    wanted = exports_of(spec, server, backup_clients)
+    keep_insecure(wanted, written, connections)
+    return {"cluster": spec.name, "exports": [asdict(export) for export in wanted]}

@@ -5,8 +5,11 @@ from __future__ import annotations
 from dataclasses import dataclass
 from enum import StrEnum
 
-NFS_OPTIONS = "nfsvers=4.1,hard,timeo=600,retrans=2,noresvport,noatime,nconnect=1,nosuid,nodev,noexec"
-"""Default options of NFS mounts. With `hard`, a server waits for the file server instead of losing a write."""
+NFS_OPTIONS = "nfsvers=4.1,hard,timeo=600,retrans=2,noatime,nconnect=1,nosuid,nodev,noexec"
+"""Default options of NFS mounts. With `hard`, a server waits for the file server instead of losing a write.
+
+They lack `noresvport`: an export that admits other than reserved ports lets any user of a host pose as any other.
+"""
 
 
 @dataclass(frozen=True, slots=True)

@@ -27,6 +27,17 @@ options:
     type: list
     elements: str
     default: []
+  written:
+    description: The text of the server's present exports. One that is insecure stays so while O(connections) need that.
+    type: str
+    default: ""
+    version_added: 0.8.0
+  connections:
+    description: The lines of C(ss -Htn) for the NFS port on that server.
+    type: list
+    elements: str
+    default: []
+    version_added: 0.8.0
 """
 
 EXAMPLES = r"""
@@ -37,7 +48,9 @@ EXAMPLES = r"""
 
 RETURN = r"""
 _raw:
-  description: For each server, C(cluster) and C(exports). An export has C(path), C(clients), C(insecure) and C(number).
+  description: >-
+    For each server, C(cluster) and C(exports). An export has C(path), C(clients), C(insecure) and C(number).
+    C(unreserved) has the clients whose ports keep it insecure.
   type: list
   elements: dict
 """
@@ -64,7 +77,8 @@ class LookupModule(LookupBase):
         self.set_options(var_options=variables, direct=kwargs)
         play = PlayVariables(variables, self._loader)
         spec = play.template(play.host, self.get_option("spec"))
+        options = [self.get_option(name) for name in ("backup_clients", "written", "connections")]
         try:
-            return [exports(spec, play, name, self.get_option("backup_clients")) for name in terms]
+            return [exports(spec, play, name, *options) for name in terms]
         except ShardwrightError as error:
             raise AnsibleLookupError(shown(str(error))) from None

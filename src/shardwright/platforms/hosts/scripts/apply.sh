@@ -166,7 +166,8 @@ attach() { # <source> <target> <type> <options>
   said=$(timeout 60 mount "$2" 2>&1) && return 0
   case $3-$said in
     nfs*"not permitted"* | nfs*"access denied"* | nfs*"by server: No such file"*) # a denied export may look missing
-      why="its server must export it to this host; a Linux server needs the option insecure there, or write resvport under options" ;;
+      why="its server must export it to this host"
+      case ,$4, in *,noresvport,*) why="$why; with noresvport, a Linux server needs the option insecure there, so remove it from options" ;; esac ;;
     nfs*"bad option"* | nfs*"wrong fs type"* | nfs*"unknown filesystem"*) why="install the NFS client (nfs-common or nfs-utils)" ;;
     *) why="try on the host: mount $2" ;;
   esac

@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+import re
+from collections.abc import Collection, Sequence
 from dataclasses import dataclass, field
+from ipaddress import ip_address
 from posixpath import normpath
 from zlib import crc32
 
@@ -20,12 +22,14 @@ class Export:
         number: from 1 to 65,535, for NFS-Ganesha. File handles contain it, so it depends only on the path.
         clients: the addresses that may mount it.
         insecure: whether clients may connect from ports above 1023, as they do with `noresvport`.
+        unreserved: the clients for which it stays `insecure`, although the spec does not ask for that.
     """
 
     path: str
     number: int
     clients: list[str] = field(default_factory=list)
     insecure: bool = False
+    unreserved: list[str] = field(default_factory=list)
 
 
 def exports_of(spec: ClusterSpec, server: str, backup_clients: Sequence[str] = ()) -> tuple[Export, ...]:
@@ -47,9 +51,39 @@ def exports_of(spec: ClusterSpec, server: str, backup_clients: Sequence[str] = (
             known = found.setdefault(name.strip("[]"), {})
             export = known.setdefault(path, Export(path, crc32(path.encode()) % 65_535 + 1))
             export.clients = sorted({*export.clients, *host.addresses, *more})
-            export.insecure |= not mount.options or "noresvport" in mount.options
+            export.insecure |= "noresvport" in mount.options
     if server not in found:
         text = f"{spec.name} mounts nothing from {server}; its NFS servers: {', '.join(found) or 'none'}"
         hint = "set nfs_server_name to this machine's server value under storage in cluster.yml"
         raise PlanError("nfs-server-unknown", text, hint=hint)
     return tuple(found[server].values())
+
+
+def keep_insecure(exports: Sequence[Export], written: str, connections: Sequence[str]) -> None:
+    """Let an export stay `insecure` while one of its clients uses a port above 1023. Its servers would hang otherwise.
+
+    An export that is new or secure never becomes `insecure` by this: any user of a host can open such a connection.
+
+    Args:
+        exports: from `exports_of`.
+        written: the NFS server's present file of exports, in the form of the kernel or of NFS-Ganesha.
+        connections: the lines of ``ss -Htn`` for the NFS port.
+    """
+    unreserved = set()
+    for line in connections:
+        address, _, port = line.split()[-1].rpartition(":")
+        if int(port) > 1023:
+            unreserved.add(ip_address(re.sub(r"^\[(::ffff:(?=\d+\.))?|\].*|%.*", "", address)))
+    for export in exports:
+        path = re.escape(f'"{export.path}"')
+        was_insecure = re.search(rf"(?m)^{path} .*,insecure\)|Path = {path};[^}}]*PrivilegedPort = false", written)
+        if was_insecure and not export.insecure:
+            export.unreserved = [client for client in export.clients if _is_among(client, unreserved)]
+            export.insecure = bool(export.unreserved)
+
+
+def _is_among(client: str, addresses: Collection[object]) -> bool:
+    try:
+        return ip_address(client) in addresses
+    except ValueError:  # a name or a network, which may stand for any of them
+        return bool(addresses)

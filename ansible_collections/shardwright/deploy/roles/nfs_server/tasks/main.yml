@@ -1,9 +1,34 @@
 ---
+- name: Read the present exports
+  ansible.builtin.shell: >-
+    for file in /etc/ganesha/ganesha.conf /etc/exports.d/shardwright-*.exports; do
+    [ ! -e "$file" ] || cat "$file" || exit; done
+  register: nfs_server_present
+  changed_when: false
+  check_mode: false
+
+- name: List the connections of NFS clients
+  ansible.builtin.command: ss -Htn state established sport = :2049
+  register: nfs_server_connections
+  changed_when: false
+  check_mode: false
+  when: nfs_server_present.stdout is search(',insecure[)]|PrivilegedPort = false')
+
 - name: Read the exports from cluster.yml
   ansible.builtin.set_fact:
     nfs_server_wanted: >-
       {{ lookup('shardwright.deploy.exports', nfs_server_name,
-                spec=nfs_server_spec, backup_clients=nfs_server_backup_clients) }}
+                spec=nfs_server_spec, backup_clients=nfs_server_backup_clients,
+                written=nfs_server_present.stdout, connections=nfs_server_connections.stdout_lines | default([])) }}
+
+- name: Name the exports that any user of their hosts can still read
+  ansible.builtin.debug:
+    msg: >-
+      {{ item.path }} stays insecure, because {{ item.unreserved | join(', ') }} uses a port above 1023, and its servers
+      would hang. Deploy, reboot the hosts with `shardwright reboot`, and run this playbook again.
+  loop: "{{ nfs_server_wanted.exports | selectattr('unreserved') }}"
+  loop_control:
+    label: "{{ item.path }}"
 
 # The user id of the servers is not known before their first deploy, and root on a host is nobody here.
 - name: Create missing directories, writable for the servers' user
