@@ -160,6 +160,12 @@ class StartsServers(Protocol):
 class KeepsDisks(Protocol):
     """A site whose disks can be read before any server starts on them. It answers as of the last look or inspection."""
 
+    def awaits_mounts(self) -> bool:
+        """Whether the directory of a server is on storage that `prepare` has yet to mount."""
+
+    def mount(self) -> None:
+        """Do the part of `prepare` that makes all disks readable, and look again. It writes no configuration."""
+
     def is_configured(self) -> bool:
         """Whether any server has its configuration. Its data may outlast that: a removal, or a reinstall."""
 

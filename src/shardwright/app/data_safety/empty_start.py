@@ -64,6 +64,18 @@ def refuse_empty_start(session: Session, recoveries: Sequence[Recovery]) -> None
     raise refusal.amended(hint=hint)
 
 
+def note_unseen_mounts(session: Session) -> None:
+    """For a preview: say what the run may ask once it has mounted the data."""
+    site = session.installed
+    if not isinstance(site, KeepsDisks) or not site.awaits_mounts() or not _may_ask(session):
+        return
+    if evidence := _known_keys(session, ALL_SLOTS):
+        session.notes.append(
+            f"The storage is not mounted yet, and {evidence}. "
+            f"If a shard has no data files there, the deploy asks for {HazardKind.STARTS_EMPTY}."
+        )
+
+
 def shards_without_files(recoveries: Sequence[Recovery]) -> list[ShardSurvey]:
     """The shards whose primary would start empty under its old identity. Without that, a plan asks for ``loses-shard``."""
     shards = []

@@ -12,8 +12,8 @@ from dataclasses import dataclass, replace
 from functools import cache, cached_property, partial
 
 from shardwright.app.announce_upgrade import announce_upgrade
-from shardwright.app.data_safety.empty_start import refuse_empty_start
-from shardwright.app.data_safety.recovery import RecoveryRun, Rescued
+from shardwright.app.data_safety.empty_start import note_unseen_mounts, refuse_empty_start
+from shardwright.app.data_safety.recovery import RecoveryRun, Rescued, survey
 from shardwright.app.data_safety.restore_hints import hints_of
 from shardwright.app.data_safety.saved_data import save_moved_data
 from shardwright.app.deploy import server_plan
@@ -29,7 +29,7 @@ from shardwright.app.down_members import (
 from shardwright.app.health.proof import prove
 from shardwright.app.preview import Preview, memories_of
 from shardwright.app.session import Session
-from shardwright.app.site import Healing, Heals, SwitchesBus
+from shardwright.app.site import Healing, Heals, KeepsDisks, SwitchesBus
 from shardwright.errors import PlanError, ServersSilent, ShardwrightError, merged
 from shardwright.members.replication.recovery import Recovery
 from shardwright.members.run_context import RunContext
@@ -157,7 +157,7 @@ class Deploy:
     def _installing_stages(self) -> tuple[_Stage, ...]:
         return (
             _Stage(self.inspect, self._preview_inspection),
-            _Stage.check(self.check_empty_start),
+            _Stage(self.check_empty_start, self._preview_empty_start),
             _Stage.check(self.check_saved_plan),
             _Stage.check(self.announce_upgrade),
             _Stage(self.replace_lost_members, self._preview_lost_members),
@@ -259,6 +259,11 @@ class Deploy:
         """Refuse to start a shard without the keys that it is known to have had."""
         if not self.restores and not self.only_servers:
             refuse_empty_start(self.session, self.recoveries)
+
+    def _preview_empty_start(self) -> None:
+        self.check_empty_start()
+        if not self.restores and not self.only_servers:
+            note_unseen_mounts(self.session)
 
     def check_saved_plan(self) -> None:
         """Refuse a reviewed plan that no longer fits the servers."""
@@ -389,7 +394,21 @@ class Deploy:
 
     def prepare_site(self, before_start: Callable[[], object]) -> None:
         """See `Site.prepare`."""
-        self.session.site.prepare(before_start)
+        site = self.session.site
+        if isinstance(site, KeepsDisks) and site.awaits_mounts():
+            site.mount()
+            self._check_mounted_data()
+        site.prepare(before_start)
+
+    def _check_mounted_data(self) -> None:
+        """The inspection could not see the data on storage that this run has mounted since."""
+        if self.restores:
+            return
+        if self.recoveries:  # `before_start` plans again for the disks that were pending
+            refuse_empty_start(self.session, survey(self.session))
+        else:
+            self.survey()
+            self.check_empty_start()
 
     def converge(self) -> None:
         """Make the servers match the spec, and verify them. If the result is only unhealthy, the report says so."""

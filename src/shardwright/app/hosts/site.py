@@ -73,7 +73,7 @@ from shardwright.platforms.hosts.firewall.wanted import needed_ports
 from shardwright.platforms.hosts.platform import HostsPlatform
 from shardwright.platforms.hosts.script_errors import subject
 from shardwright.platforms.hosts.state import marks, moved_names, preflight, saved_layout, unseen_parts
-from shardwright.platforms.hosts.state.data_directories import instances_with_data, refused_starts
+from shardwright.platforms.hosts.state.data_directories import awaits_mount, instances_with_data, refused_starts
 from shardwright.platforms.hosts.state.host_findings import host_notes, warning_lines
 from shardwright.platforms.hosts.state.left_data import empty_start
 from shardwright.platforms.hosts.state.older_engines import host_engine, older_engines
@@ -519,6 +519,15 @@ class HostSite(RunHosts, KeepsDisks, KeepsLook, StartsServers, SwitchesBus):
         self.configure(tuple(Stage), before_start)
         stopped_spares.start_needed_spares(self)
         self.prove_firewalls(unproved)
+
+    def awaits_mounts(self) -> bool:
+        """See `KeepsDisks.awaits_mounts`."""
+        return any(awaits_mount(*host.blueprint_and_state) for host in self._reached().included)
+
+    def mount(self) -> None:
+        """See `KeepsDisks.mount`. Only the servers' user may be able to read an export."""
+        self.configure((Stage.ENGINE, Stage.MOUNTS, Stage.OWNERSHIP))
+        run_parallel(self.access.look, self.included)
 
     def is_configured(self) -> bool:
         """See `KeepsDisks.is_configured`."""

@@ -29,6 +29,7 @@ from shardwright.app.restore.seed_transfer import likely_readers, route
 from shardwright.app.restore.seeds import seeds_of, spares_by_disk
 from shardwright.app.restore.source import check_deferred, expiry_notes, open_backup
 from shardwright.app.session import Session
+from shardwright.app.site import KeepsDisks
 from shardwright.backups.control.set_reader import SetReader
 from shardwright.errors import ObservationError, PlanError, choices
 from shardwright.members.replication.control.survey import stopped_servers
@@ -51,6 +52,7 @@ def rebuild(session: Session) -> None:
     give_up_lost_export(session, lambda: deploy.require_possible({}))  # the hosts can't be inspected before
     restoring = closed(session.environment)
     session.look()
+    deploy.mount_data(restoring)
     damaged = damaged_files(session)
     if damaged or _only_sentinels_run(session):
         deploy.require_possible(known_hosts(session.site))
@@ -92,6 +94,8 @@ def preview_rebuild(session: Session) -> None:
     if preview_places(session) and _needs_backup(session):
         text += f"; {deploy.require_possible(known_hosts(session.site))}"
     session.notes += (text, *expiry_notes(source.backup.expiring))
+    if isinstance(session.site, KeepsDisks) and session.site.awaits_mounts():
+        session.notes.append("The storage is not mounted yet. If it has data, the run restores nothing.")
 
 
 def preview_without_backup(session: Session) -> None:
@@ -119,10 +123,24 @@ class _Rebuild(Deploy):
     Attributes:
         wanted: the environment as `cluster.yml` describes it. That of the session has other passwords.
         source: the backup set.
+        is_checked: whether `require_possible` has passed before the mounts. Its trial loads take long.
     """
 
     wanted: Environment
     source: SetReader
+    is_checked: bool = False
+
+    def mount_data(self, restoring: Environment) -> None:
+        """Storage outlasts its hosts, so mount it before the run decides that they have no data."""
+        site = self.session.site
+        if not isinstance(site, KeepsDisks) or not site.awaits_mounts() or any(site.data()):
+            return
+        site.use(restoring)
+        self.inspect()
+        self.require_possible(known_hosts(site))
+        self.is_checked = True
+        site.mount()
+        site.use(self.wanted)
 
     def restore(self) -> None:
         """Start the servers and restore the backup, unless an earlier run has done all of that."""
@@ -132,7 +150,8 @@ class _Rebuild(Deploy):
             return
         # Members may use the new password already. One that started from a closed file again would refuse them.
         if not self._has_let_clients_in():
-            self.require_possible(known_hosts(session.site))
+            if not self.is_checked:
+                self.require_possible(known_hosts(session.site))
             if self._discard_unloaded_snapshots():
                 self.inspect()
             self.prepare()
@@ -221,13 +240,19 @@ def _needs_backup(session: Session) -> bool:
             return False
     name = session.environment.spec.name
     source = shlex.quote(str(session.request.from_backup))
+    lacking = f"shardwright restore {ENVIRONMENT} --from {source} --keys '*'"
+    text = f"{name} exists already: {found}"
+    if isinstance(session.site, KeepsDisks) and not session.site.is_configured():
+        # The data has outlasted a reinstall or a removal, and only running servers can take keys.
+        text = f"the storage still has data of {name}, so nothing is restored: {found}"
+        lacking = f"{DEPLOY_LINE}  and then  {lacking}"
     hint = choices(
         f"keep it as it is:  {DEPLOY_LINE}",
-        f"add the keys that it lacks, while clients work:  shardwright restore {ENVIRONMENT} --from {source} --keys '*'",
+        f"add the keys that it lacks, while clients work:  {lacking}",
         destroys="delete it with all its data, so that this command can rebuild it:  "
         f"shardwright remove {ENVIRONMENT} --data delete_data={name}",
     )
-    raise PlanError("restore-not-empty", f"{name} exists already: {found}", hint=hint)
+    raise PlanError("restore-not-empty", text, hint=hint)
 
 
 def damaged_files(session: Session) -> tuple[SetAside, ...]:

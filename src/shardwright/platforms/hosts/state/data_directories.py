@@ -53,6 +53,11 @@ def instances_with_data(blueprint: Blueprint, state: HostState) -> tuple[Instanc
     return tuple(i for i in dict.fromkeys((*used, *old)) if i.name not in state.restoring)
 
 
+def awaits_mount(blueprint: Blueprint, state: HostState) -> bool:
+    """Whether the directory of a process is on storage that a deploy has yet to mount."""
+    return any(instances_on(mount, blueprint) for mount in _missing_mounts(blueprint, state))
+
+
 def _missing_mounts(blueprint: Blueprint, state: HostState) -> list[Mount]:
     mounted = dict(state.mounted)
     return [mount for mount in blueprint.mounts if mount.target not in mounted or other_export(mount, state)]
