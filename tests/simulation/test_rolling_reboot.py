@@ -136,8 +136,36 @@ def test_a_killed_run_is_resumed_without_repeating_a_host(effect: int) -> None:
 
 
 def test_a_run_that_is_killed_while_it_removes_the_notes_repeats_no_host() -> None:
-    done = BootState("new", Note("patch", Turn.DONE, "new"))
-    assert earlier_turns({"a": BootState("new"), "b": done}, PATCH) == {"a": Turn.DONE, "b": Turn.DONE}
+    scene = Scene(shared_hosts(1))
+    host = scene.hosts["host-2"]
+    forget = host.forget
+
+    def forget_and_die() -> None:
+        host.forget = forget
+        forget()
+        raise Killed("between two removals")
+
+    host.forget = forget_and_die
+    with pytest.raises(Killed):
+        scene.run()
+    assert [host.note is None for host in scene.hosts.values()] == [True, True, False]
+    scene.run()
+    assert scene.counts() == {(1, 1)}
+    scene.judged()
+
+
+def test_the_last_host_is_patched_again_if_a_reinstall_has_taken_its_note() -> None:
+    scene = Scene(shared_hosts(1))
+    last = scene.hosts["host-2"]
+    last.comes_back = False
+    with pytest.raises(ApplyError, match="host-2"):
+        scene.run()
+    assert [host.patches for host in scene.hosts.values()] == [1, 1, 1]
+    last.note, last.patches, last.comes_back = None, 0, True
+    last.boot()
+    scene.run()
+    assert [host.patches for host in scene.hosts.values()] == [1, 1, 1]
+    scene.judged()
 
 
 @pytest.mark.parametrize("note", [Note("another", Turn.DONE, "1"), Note("patch", Turn.DONE, "1", age=2 * 24 * 3600)])

@@ -10,7 +10,8 @@ class Turn(StrEnum):
     """The stages of one host, in order.
 
     `PATCHING`: the user's command may have started. `PATCHED`: it has succeeded. `REBOOTING`: the reboot may have been
-    asked for. `RETURNING`: the host is back or needed no reboot, and its replicas may still be behind.
+    asked for. `RETURNING`: the host is back or needed no reboot, and its replicas may still be behind. `ENDED`: all hosts
+    are done, and the run has begun to remove their notes.
     """
 
     WAITING = "waiting"
@@ -19,6 +20,7 @@ class Turn(StrEnum):
     REBOOTING = "rebooting"
     RETURNING = "returning"
     DONE = "done"
+    ENDED = "ended"
 
 
 @dataclass(frozen=True, slots=True)

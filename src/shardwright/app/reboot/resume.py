@@ -29,13 +29,13 @@ class Task:
 def earlier_turns(states: Mapping[str, BootState], task: Task) -> dict[str, Turn]:
     """How far an interrupted run of this task has brought each host; empty if there is nothing to resume."""
     notes = {name: state.note for name, state in states.items() if state.note and state.note.job == task.digest}
-    turns = {note.turn for note in notes.values()}
     ages = [note.age for note in notes.values() if note.turn is not Turn.WAITING]
     if not ages or min(ages) > RESUME_SECONDS:
         return {}
-    # All hosts get a note before the first turn, and lose it after the last.
-    unnoted = Turn.DONE if turns == {Turn.DONE} else Turn.WAITING
-    found = {name: notes[name].turn if name in notes else unnoted for name in states}
+    if any(note.turn is Turn.ENDED for note in notes.values()):
+        return dict.fromkeys(states, Turn.DONE)
+    # A host without a note may have been reinstalled, or have got an older disk.
+    found = {name: notes[name].turn if name in notes else Turn.WAITING for name in states}
     for name, note in notes.items():
         if note.turn is Turn.REBOOTING and note.boot != states[name].boot:
             found[name] = Turn.RETURNING

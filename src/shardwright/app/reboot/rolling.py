@@ -228,9 +228,13 @@ class RollingReboot(Job[RebootStep]):
 
     def finish(self) -> None:
         """If the deployment is healthy, remove the notes, so that the next run starts over."""
-        if self.prove():
-            for name in self.turns:
-                self.machines[name].forget()
+        if not self.prove() or not self.turns:
+            return
+        # The note that goes last tells a later run why the others are missing.
+        names = sorted(self.turns)
+        self._note(names[-1], Turn.ENDED)
+        for name in names:
+            self.machines[name].forget()
 
     def _settle_on_disk(self, name: str, *, excused: str) -> Sequence[Group]:
         """Like `Maintenance.settle`. The shards of the host `name` also have their copies on disk then."""
