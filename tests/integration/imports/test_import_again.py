@@ -86,6 +86,26 @@ def test_one_deleted_key_stays_deleted_after_a_kill(source, into, tmp_path, way:
 
 
 @long
+@pytest.mark.parametrize("has_new_keys", [False, True])
+def test_a_proof_does_not_count_for_a_shard_that_has_lost_its_data_since(source, tmp_path, has_new_keys: bool) -> None:
+    words = (url_of(source), *SERVER, *CUT_OVER)
+    with deployment(tmp_path / "new", 3) as into:
+        into.signalled("SIGKILL", AFTER["proof"], *words).ends(-signal.SIGKILL)
+        emptied = into.primaries()[1]
+        key = emptied.randomkey()
+        value = emptied.get(key)
+        emptied.flushall()  # as after a start without files
+        emptied.function_flush()
+        if has_new_keys:
+            emptied.set(key, value)
+            assert "lacks the mark of that run" in into.imports(*words).ends()
+        printed = into.imports(*words).ends(4)
+        assert "would bring them back" in printed
+        into.imports(*words, *advised("hazard-not-allowed", printed, "--allow").split()).ends()
+        assert contents(into.primaries()) == contents([source])
+
+
+@long
 @pytest.mark.parametrize("engine", ["valkey", "redis"])
 def test_its_own_writes_of_each_kind_and_verify_are_not_taken_for_clients(tmp_path, engine: str) -> None:
     """Redis goes into Valkey by commands, and Valkey by DUMP."""

@@ -160,8 +160,13 @@ class _LiveImport(Job[ImportStep]):
         fenced, _ = self._fence.find(primaries)
 
         # An earlier run has ended after its proof. Clients may have written to the target since.
-        if mark is not None and mark.state == PROVED and fenced == primaries:
+        if mark is not None and mark.state == PROVED and fenced == primaries and not self._has_lost_a_shard():
             session.notes.append(f"an earlier run has cut over from {self._url}, so no key is copied again")
+            for seat in self._target.unmarked():
+                session.warn(
+                    f"{seat} lacks the mark of that run. If it has lost its data since, run the same command once "
+                    "more: it compares all keys, and asks before it changes any"
+                )
             self._may_start_again = False
             replicas, _ = self._fence.replicas_of(self._shards)
             self._fenced_replicas, _ = self._fence.find(replicas)
@@ -175,6 +180,11 @@ class _LiveImport(Job[ImportStep]):
         if not session.request.cut_over:
             self._warn_of_cut_over(primaries)
         return self._plan_start()
+
+    def _has_lost_a_shard(self) -> bool:
+        """Whether a primary has neither keys nor the mark. A client's FLUSHALL would have left the mark."""
+        loads = self._target.loads()
+        return any(not loads[seat].keys for seat in self._target.unmarked())
 
     def carry_out(self, phase: Phase[ImportStep], progress: PhaseProgress) -> None:
         self._meter.turn_to(progress.name)

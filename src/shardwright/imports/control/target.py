@@ -275,6 +275,11 @@ class Target:
         """Return the mark, if any primary has one."""
         return next(iter(self._marks().values()), None)
 
+    def unmarked(self) -> list[Seat]:
+        """Return the primaries that have no mark."""
+        marks = self._marks()
+        return [seat for seat in self.primaries if seat not in marks]
+
     def mark(self, mark: ImportMark) -> None:
         """Note on all servers that this import has not ended."""
         self.context.require_lock()
