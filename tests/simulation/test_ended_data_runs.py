@@ -7,10 +7,14 @@ from random import Random
 
 import pytest
 from tests.kit.fake_runs.data.cases import cases_of, effects_of, flaws_of
-from tests.kit.fake_runs.data.verbs import DATA_VERBS, MODES
-from tests.kit.fake_runs.effects import Way
+from tests.kit.fake_runs.data.servers import entries_of
+from tests.kit.fake_runs.data.trial import MARKS, data_trial
+from tests.kit.fake_runs.data.verbs import DATA_VERBS, KEYS, MODES
+from tests.kit.fake_runs.effects import Effects, Way
 from tests.kit.fake_runs.judge import Case, Crash
 from tests.kit.sampling import SEED
+
+from shardwright.app.restore.rebuild import rebuild
 
 
 def failures(cases: Iterable[Case]) -> list[str]:
@@ -29,6 +33,34 @@ def test_a_sample_of_ends(verb: str) -> None:
 @pytest.mark.parametrize("verb", DATA_VERBS)
 def test_every_end(verb: str, way: Way) -> None:
     assert failures(case for case in cases_of(verb, SEED) if case.way is way) == []
+
+
+@pytest.mark.parametrize("has_record", [True, False])
+def test_keys_alone_do_not_show_that_a_rebuild_has_ended(has_record: bool) -> None:
+    """The run is killed after the removal of its marker. Then the server has only one of the keys."""
+    verb = "single: rebuild key by key"
+    last = max(number for number, name in enumerate(effects_of(verb), start=1) if name == "note the restore")
+    with data_trial(Case(verb, last - 1, Way.KILL, Crash.NONE)) as trial:
+        trial.clients.resting = True
+        trial.run_first()
+        (server,) = trial.servers()
+        assert MARKS[0] not in entries_of(server)
+        kept = next(iter(KEYS)).decode()
+        server.keys = {kept: server.keys[kept]}
+        if not has_record:  # as in a directory that was copied there
+            trial.hosts.seed_disks.records.clear()
+        session = trial.session(trial.edit.after, trial.edit.request, Effects())
+        with trial.machine.running(Effects()), session.resources:
+            rebuild(session)
+        codes = [finding.code for finding in session.found]
+        if has_record:
+            assert entries_of(server).items() >= KEYS.items()
+            assert "restored" in codes
+        else:
+            assert [*server.keys] == [kept]
+            assert "restored" not in codes
+            assert "not-restored" in codes
+            assert trial.hosts.seed_disks.records == {}
 
 
 # The judge can fail: each of these takes one safeguard out of the product.

@@ -21,7 +21,7 @@ class RestoreRecord:
 
     Attributes:
         backup: the name of the set.
-        shards: the names of its shards that were restored. On pods, none means that the rebuild has only begun.
+        shards: the names of its shards that were restored. None means that the rebuild has only begun.
         ended: when that was; ISO 8601 in UTC, to the second.
     """
 
@@ -48,7 +48,9 @@ class RestoreRecord:
 
 def newest_record(texts: Iterable[str]) -> RestoreRecord | None:
     """Return the newest of the stored records; None if none can be read. Each server has one of its own."""
-    return max(filter(None, map(_read, texts)), key=lambda record: record.ended, default=None)
+    records = filter(None, map(_read, texts))
+    # A small rebuild may begin and end in the same second.
+    return max(records, key=lambda record: (record.ended, bool(record.shards)), default=None)
 
 
 def _read(text: str) -> RestoreRecord | None:

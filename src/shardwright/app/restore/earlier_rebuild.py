@@ -47,7 +47,7 @@ def passed_over(session: Session, source: SetReader) -> Finding | None:
     # The record outlasts a reinstall, together with the data. Then this is no repeat, and the user has to decide.
     is_new = isinstance(session.site, KeepsDisks) and not session.site.is_configured()
     record = read_record(session) if found and not unfinished and not is_new else None
-    if record is None or _is_opening(session):
+    if record is None or not record.shards or _is_opening(session):
         return None
     name, backup, folder = session.environment.spec.name, source.backup, shlex.quote(str(source.folder))
     lacking = f"shardwright restore {ENVIRONMENT} --from {folder} --keys '*'"

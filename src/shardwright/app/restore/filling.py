@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import shlex
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
 from functools import partial
@@ -37,7 +38,7 @@ from shardwright.server.limits import is_cache
 from shardwright.server.replies import printable
 
 SECONDS = 10.0
-_OLD_RECORD = "clear the record of an earlier rebuild"
+_BEGIN = "note that the rebuild has begun"
 
 
 def fill(session: Session, wanted: Environment, source: SetReader) -> None:
@@ -53,17 +54,28 @@ def fill(session: Session, wanted: Environment, source: SetReader) -> None:
     with session.context() as context:
         clients_may_write = accepts(context.transport, session.mode.servers.nodes, spec.security.login, SECONDS)
         restored = None if clients_may_write else _restore(session, context, source)
-    if restored is None and _is_older_data(session):
-        text = f"the volumes of {spec.name} had keys from before, so {backup.name} was not restored"
-        hint = "if you want the backup instead, remove the cluster, and empty its volumes"
-        session.found += (Finding("not-restored", Severity.WARNING, spec.name, text, hint),)
-        return
-    if restored is None:
-        text = f"an earlier run has restored the data of {_earlier_backup(session, backup)}"
-    else:
+    if restored is not None:
         text = f"{count(restored.keys, 'key')} of {backup.name} are restored{restored.remarks}"
         text += f"; writes after {backup.made} are missing"
+    elif (record := read_record(session)) is not None and record.shards:
+        text = f"an earlier run has restored the data of {printable(record.backup)}"
+    else:
+        # Keys also come with a used volume or a copied directory. Only the record shows that a restore has ended.
+        session.found += (_keys_of_unknown_origin(session, source),)
+        return
     session.found += (Finding("restored", Severity.INFO, spec.name, text), *omissions(source, spec))
+
+
+def _keys_of_unknown_origin(session: Session, source: SetReader) -> Finding:
+    name, backup = session.environment.spec.name, source.backup.name
+    if _is_older_data(session):
+        text = f"the volumes of {name} had keys from before, so {backup} was not restored"
+        hint = "if you want the backup instead, remove the cluster, and empty its volumes"
+    else:
+        text = f"{name} has keys, and no record shows that they are from {backup}, so they are left as they are"
+        folder = shlex.quote(str(source.folder))
+        hint = f"to add the keys that it lacks:  shardwright restore {ENVIRONMENT} --from {folder} --keys '*'"
+    return Finding("not-restored", Severity.WARNING, name, text, hint)
 
 
 def _restore(session: Session, context: RunContext, source: SetReader) -> RestoredKeys | None:
@@ -75,7 +87,7 @@ def _restore(session: Session, context: RunContext, source: SetReader) -> Restor
     # A seed boot is impossible, and `result` says why.
     form(context)
     whole = _is_older_data(session) or _has_saved_proof(session, source.backup)
-    is_doubtful = not whole and _may_have_evicted_marker(session, source.backup)
+    is_doubtful = not whole and _may_have_lost_marker(session, source.backup)
     if not is_doubtful and is_restored(session, context.transport, proved=whole):
         return None
     check_deferred(source, source.backup.shards, context.progress)
@@ -99,16 +111,14 @@ class _KeysOfRebuild(AllKeys):
         return shards
 
     def plan(self) -> Plan[RestoreStep]:
-        return Plan((Phase(_OLD_RECORD, ()), *super().plan().phases))
+        return Plan((Phase(_BEGIN, ()), *super().plan().phases))
 
     def carry_out(self, phase: Phase[RestoreStep], progress: PhaseProgress) -> None:
-        if phase.name != _OLD_RECORD:
-            super().carry_out(phase, progress)
-        elif isinstance(self.session.site, AssignsVolumes):
-            # A record without shards says that any keys are from this restore.
+        if phase.name == _BEGIN:
+            # A record without shards says that any keys are from this restore. It replaces that of data that was lost.
             write_record(self.session, replace(new_record(self.source.backup), shards=()))
         else:
-            self.session.site.write_restore_record("")  # it may be that of data that was lost
+            super().carry_out(phase, progress)
 
     def finish(self) -> None:
         write_record(self.session, new_record(self.source.backup))
@@ -140,21 +150,15 @@ def _has_saved_proof(session: Session, backup: BackupSet) -> bool:
     return bool(persistence.aof or persistence.save) and record is not None and record.covers(backup)
 
 
-def _may_have_evicted_marker(session: Session, backup: BackupSet) -> bool:
-    """Whether the servers are a cache, and no record shows that a restore has ended."""
-    if not is_cache(dict(session.mode.servers.settings)):
-        return False
-    record = read_record(session)
-    return record is None or (record.backup == backup.name and not record.shards)
+def _may_have_lost_marker(session: Session, backup: BackupSet) -> bool:
+    """Whether keys may be only a part of this backup, although the servers have no restore marker.
 
-
-def _earlier_backup(session: Session, backup: BackupSet) -> str:
-    """Return the name of the set that an earlier run has restored. If it has left no record, write it now."""
+    A cache may evict the marker. And a crash right after its removal may lose keys that were not on disk yet.
+    """
     record = read_record(session)
-    if record is None or (record.backup == backup.name and not record.shards):
-        record = new_record(backup)
-        write_record(session, record)
-    return printable(record.backup)
+    if record is None:
+        return is_cache(dict(session.mode.servers.settings))
+    return record.backup == backup.name and not record.shards
 
 
 def _form(session: Session, context: RunContext) -> None:

@@ -67,8 +67,7 @@ class HostSeedFiles:
 
     def write_record(self, seats: Collection[Seat], record: str) -> None:
         """Store one line beside the data of these servers. `mark` removes it, and an empty one counts as none."""
-        text = "note the restore on {}" if record else "clear the note of an earlier restore on {}"
-        self._each(seats, lambda _, there: [_call(text, "seed_note", i, record) for i in there])
+        self._each(seats, lambda _, there: [_call("note the restore on {}", "seed_note", i, record) for i in there])
 
     def read_records(self) -> list[str]:
         """Return what `write_record` has stored, for each server that has it."""
