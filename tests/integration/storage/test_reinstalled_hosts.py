@@ -165,3 +165,12 @@ def test_a_rebuild_mounts_empty_storage_and_fills_it(lab: Lab, tmp_path: Path) -
     deployment.succeeds("shardwright deploy . --from-backup sets")
     assert deployment.keys() == KEYS
     assert "appendonlydir" in deployment.hosts[0].exec(f"ls {DISK}/trial/6379").stdout
+
+
+@pytest.mark.long
+def test_one_reinstalled_host_rejoins_with_or_without_its_data(lab: Lab, tmp_path: Path) -> None:
+    deployment = Deployment(tmp_path, lab, "cluster")
+    for keeps_disks in (True, False):
+        deployment.reinstall(deployment.hosts[:1], keeps_disks=keeps_disks)
+        deployment.succeeds("shardwright deploy .")
+        assert deployment.keys() == KEYS
