@@ -403,7 +403,11 @@ VERBS: Mapping[Command, Verb] = {
         ends=("deployment-stopped",),
         function="start",
         subcommand=Subcommand(
-            "Start stopped servers, and prove them. The primaries stay the same.", ("It changes no configuration.",)
+            "Start stopped servers, and prove them.",
+            (
+                "The primaries stay the same, unless a replica has newer data, or one host has most of them.",
+                "It changes no configuration.",
+            ),
         ),
         role=Role(
             "start_servers",
