@@ -9,7 +9,6 @@ from __future__ import annotations
 from collections.abc import Collection
 from dataclasses import replace
 
-from shardwright.members.clients.control.read_usage import read_usage
 from shardwright.model.hazard_kind import HazardKind
 from shardwright.model.wire import Silence
 from shardwright.modes.cluster.spares import counts_spares, idle_members
@@ -30,6 +29,8 @@ def with_used_spares(
     spares = idle_members(topology, state)
     if not spares or HazardKind.DISCONNECTS_CLIENTS in allowed or not counts_spares(state):
         return topology
+    from shardwright.members.clients.control.read_usage import read_usage  # most runs don't need its imports
+
     usages = read_usage(spares, transport)
     answers = transport.ask(dict.fromkeys(spares, (("INFO", "errorstats", "commandstats"),)), timeout=TIMEOUT)
     used = set()
