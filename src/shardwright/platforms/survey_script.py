@@ -17,6 +17,7 @@ class DiskVerb(StrEnum):
     CHECK = "check"
     ASIDE = "aside"
     FORSAKE = "forsake"
+    RETIRE = "retire"
     LEAD = "lead"
     REPORTED = "reported"
 

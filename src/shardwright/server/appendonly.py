@@ -9,6 +9,8 @@ from __future__ import annotations
 
 import re
 
+from shardwright.server.config_lines import values_of
+
 SWITCHING = "# appendonly is being switched"
 APPENDONLY = re.compile(r"^(appendonly[ \t]+)(yes|no)[ \t]*$", re.MULTILINE)
 
@@ -29,3 +31,12 @@ def appendonly_of(content: str) -> str:
     """Return the value of `appendonly` in the configuration; empty if it has no such line."""
     found = APPENDONLY.search(content)
     return found[2] if found else ""
+
+
+def saves_nothing(content: str) -> bool:
+    """Return whether a server with this configuration writes no data files, and is not being switched to that."""
+    if appendonly_of(content) != "no" or SWITCHING in content:
+        return False
+    values = values_of(content)
+    saves_on_exit = "save" in values.get("shutdown-on-sigterm", "").lower().split()
+    return not values.get("save", "").strip() and not saves_on_exit

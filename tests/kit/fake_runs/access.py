@@ -8,7 +8,7 @@ from functools import cache, partial
 from tests.kit.fake_cluster.server import FakeServer
 from tests.kit.fake_cluster.settings import lines_of
 from tests.kit.fake_runs.effects import Effects
-from tests.kit.fake_runs.hosts import Hosts
+from tests.kit.fake_runs.hosts import Hosts, with_newer_file
 
 from shardwright.app.environment import Environment
 from shardwright.app.hosts.run_hosts import RunHosts
@@ -16,12 +16,13 @@ from shardwright.errors import ShardwrightError, merged
 from shardwright.model.script_output import Output
 from shardwright.platforms.hosts.blueprint.model import Blueprint, File
 from shardwright.platforms.hosts.changes import power, prune_engines
-from shardwright.platforms.hosts.changes.actions import Remove, StartInstances
+from shardwright.platforms.hosts.changes.actions import Remove, RetireFiles, StartInstances
 from shardwright.platforms.hosts.changes.batch_limits import needs_new_look
 from shardwright.platforms.hosts.changes.plan import Change
 from shardwright.platforms.hosts.control.host_access import HostInspection
 from shardwright.platforms.hosts.state.model import DataState, HostState, PathState, UnitState
 from shardwright.platforms.hosts.state.running_instances import sha256_of
+from shardwright.server.appendonly import SWITCHING
 from shardwright.spec.model import HostSpec
 
 _sha256_of = cache(sha256_of)
@@ -89,10 +90,21 @@ class FakeAccess:
                 case StartInstances(instances):
                     for one in instances:
                         hosts.start(hosts.processes[one.spoken_to])
+                case RetireFiles(one):
+                    _retire(hosts.processes[one.seat], hosts.files[one.seat])
                 case Remove(words):
                     _remove(hosts, blueprint, *words)
                 case _:
                     raise AssertionError(f"fake hosts can't {change.text}")
+
+
+def _retire(server, text: str) -> None:
+    """The verb `retire` of `survey.sh.j2`."""
+    lines = lines_of(with_newer_file(text, server))
+    if lines["appendonly"] == "no":
+        server.aof = None
+        if not lines.get("save") and SWITCHING not in text:
+            server.snapshot = None
 
 
 def _remove(hosts: Hosts, blueprint: Blueprint, function: str, *names: str) -> None:

@@ -41,6 +41,7 @@ from shardwright.model.wording import count
 from shardwright.modes.mode import RunResult
 from shardwright.parallel import run_parallel
 from shardwright.platforms.hosts.blueprint.paths import HostPaths
+from shardwright.platforms.hosts.changes import retired_files
 from shardwright.platforms.hosts.changes.actions import InstallPackages
 from shardwright.platforms.hosts.changes.pending_files import switches_servers, user_changes, without_pending
 from shardwright.platforms.hosts.changes.plan import (
@@ -636,6 +637,11 @@ class HostSite(RunHosts, KeepsDisks, KeepsLook, StartsServers, SwitchesBus):
             self.access.look(host)
             return host.wanted(settled=True).of(Stage.FILES)
 
+        def old_files(host: HostInspection) -> Sequence[Change]:
+            if host.deferred:  # its configuration is final only now
+                self.access.look(host)
+            return [Change(Stage.FILES, *change) for change in retired_files.after_proof(*host.blueprint_and_state)]
+
         def former_members(host: HostInspection) -> Sequence[Change]:
             if not needs_closing(*host.blueprint_and_state):
                 return ()
@@ -648,6 +654,8 @@ class HostSite(RunHosts, KeepsDisks, KeepsLook, StartsServers, SwitchesBus):
             self.change("Remove certificates", lambda host: unused_certificates(*host.blueprint_and_state))
             self.change("Finish firewall rules", former_members)
         self.change("Finish configuration", deferred_files)
+        if whole:
+            self.change("Retire old data files", old_files)
 
     def data(self) -> tuple[str, bool]:
         """See `Site.data`."""

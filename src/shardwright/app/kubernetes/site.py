@@ -366,6 +366,10 @@ class PodSite(AssignsVolumes, ExposesServers, Heals):
     def finish(self, proof: RunResult) -> None:
         """See `Site.finish`."""
         self._deploy.finish(proof.report)
+        if self._deploy.rollout.blueprint.appendonly == "yes":  # the run has turned it off
+            from shardwright.app.kubernetes.retired_files import retire_files  # most runs don't need its imports
+
+            retire_files(self.session, self.platform)
 
     def data(self) -> tuple[str, bool]:
         """See `Site.data`."""

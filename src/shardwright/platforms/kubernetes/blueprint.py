@@ -17,11 +17,17 @@ from shardwright.platforms.kubernetes.manifests import Manifest, manifests, publ
 from shardwright.platforms.kubernetes.namespace_policies import NamespacePolicies, fitted_policies
 from shardwright.platforms.kubernetes.ownership import SHARD
 from shardwright.platforms.kubernetes.pending_files import SHARED, PendingFiles
-from shardwright.platforms.kubernetes.pod_names import SENTINEL, pod_names, set_name, wanted_members
+from shardwright.platforms.kubernetes.pod_names import SENTINEL, pod_names, pods_of, set_name, wanted_members
 from shardwright.platforms.kubernetes.pods import server_container
 from shardwright.platforms.kubernetes.snapshot import Snapshot
 from shardwright.platforms.kubernetes.storage_class import VolumeClasses, volume_classes
-from shardwright.platforms.kubernetes.volumes import adopting_pods, changed_claims, used_claims, with_volume_consent
+from shardwright.platforms.kubernetes.volumes import (
+    adopting_pods,
+    changed_claims,
+    noted_appendonly,
+    used_claims,
+    with_volume_consent,
+)
 from shardwright.server.appendonly import appendonly_of
 from shardwright.server.sidecar_user import former_watchers
 from shardwright.server.users import UserLines
@@ -100,6 +106,8 @@ def blueprint_of(
 ) -> Blueprint:
     """Render the objects. Raises the errors of `manifests`."""
     members, appendonly = _members(spec, snapshot), appendonly_of(snapshot.configuration)
+    if not appendonly and not pods_of(spec).empty_dir:
+        appendonly = noted_appendonly(snapshot.claims)
     if all(process.name != SENTINEL for process in processes):
         members.pop(SENTINEL, None)  # that pod can't be rendered, and the plan refuses the other mode
     is_removed = all(pod.leaving for pod in snapshot.pods.values())  # then nothing else has the data of surplus pods

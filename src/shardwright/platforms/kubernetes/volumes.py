@@ -30,6 +30,8 @@ from shardwright.spec.values.quantity import bytes_of_quantity
 
 UNUSED = "shardwright/unused"
 """The label of claims whose pods were removed from the cluster."""
+APPENDONLY = "shardwright/appendonly"
+"""The annotation in which a removal notes that setting, which says from which file the servers start."""
 EVICTS_FROM = "shardwright/evicts-from"
 """The annotation with the eviction limit of a cluster that is removed."""
 _DEFAULT = ("storageclass.kubernetes.io/is-default-class", "storageclass.beta.kubernetes.io/is-default-class")
@@ -192,6 +194,12 @@ def noted_limits(claims: Mapping[str, Object]) -> dict[str, int]:
         if note.isdecimal():
             limits[name] = int(note)
     return limits
+
+
+def noted_appendonly(claims: Mapping[str, Object]) -> str:
+    """The value of `appendonly` that a removal has noted; empty if there is none. `yes` wins: it drops no data."""
+    notes = {(claim["metadata"].get("annotations") or {}).get(APPENDONLY) for claim in claims.values()}
+    return next((value for value in ("yes", "no") if value in notes), "")
 
 
 def growing_volumes(claims: Mapping[str, Object]) -> Iterator[Finding]:

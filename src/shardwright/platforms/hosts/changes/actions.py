@@ -106,6 +106,13 @@ class AcceptMove:
 
 
 @dataclass(frozen=True, slots=True)
+class RetireFiles:
+    """Move the data files that a server no longer writes to the directory `retired` beside them."""
+
+    instance: Instance
+
+
+@dataclass(frozen=True, slots=True)
 class RenameMark:
     """Write the host's new name into the mark of a data directory."""
 
@@ -177,6 +184,7 @@ Action = (
     | MarkInstances
     | AcceptMove
     | RenameMark
+    | RetireFiles
     | ReplaceUsers
     | Relabel
     | ReloadManager

@@ -39,6 +39,7 @@ from shardwright.platforms.hosts.changes.actions import (
     RenameMark,
     ReplaceUsers,
     RestartInstances,
+    RetireFiles,
     Seed,
     StartInstances,
     TakeOver,
@@ -54,6 +55,7 @@ from shardwright.platforms.hosts.state.marks import mark_of
 from shardwright.platforms.hosts.state.model import HostState
 from shardwright.platforms.hosts.state.parse import parse
 from shardwright.platforms.hosts.takeover import script as takeover
+from shardwright.platforms.survey_script import DiskVerb, disk_command
 from shardwright.rendering import render
 from shardwright.spec.model import ServiceManager
 
@@ -113,6 +115,7 @@ def batch_script(changes: Sequence[Change], blueprint: Blueprint, family: str, l
     library.append(f"SW_LOGFILES={shlex.quote(logfiles(blueprint.servers))}")
     library += [seed_library(blueprint)] if any(isinstance(c.action, Seed) for c in changes) else []
     library += [marks_library(blueprint)] if any(isinstance(c.action, RenameMark) for c in changes) else []
+    library += [_as_user(blueprint)] if any(isinstance(c.action, RetireFiles) for c in changes) else []
     if any(isinstance(c.action, FirewallChange) for c in changes):
         library += [f"proof_file={shlex.quote(Names.of(blueprint).proof_file)}", script_text("firewall.sh")]
     if any(isinstance(c.action, TryModules) for c in changes):
@@ -142,8 +145,12 @@ def marks_library(blueprint: Blueprint) -> str:
 
 
 def _with_user(blueprint: Blueprint, name: str) -> str:
+    return f"{_as_user(blueprint)}\n{script_text(name)}"
+
+
+def _as_user(blueprint: Blueprint) -> str:
     user = shlex.quote(blueprint.user.name if blueprint.user else "")
-    return f"user={user}\n{render('sh/as_user.sh', {})}\n{script_text(name)}"
+    return f"user={user}\n{render('sh/as_user.sh', {})}"
 
 
 def read_result(lines: Iterable[str], changes: Sequence[Change], ok: bool, errors: Iterable[str]) -> BatchResult:
@@ -244,6 +251,9 @@ class _Writer:
             case RenameMark(instance):
                 note, mark = f"{instance.config.removesuffix('.conf')}.expected", mark_of(self.blueprint, instance)
                 return self._call("step", number, "rename_mark", instance.data, note, mark)
+            case RetireFiles(instance):  # a broken disk must not prevent a removal
+                command = disk_command(DiskVerb.RETIRE, instance.data, self.blueprint.engine.server, instance.config)
+                return self._call("try", number, "as_user", "timeout", "60", *command)
             case Relabel(paths):
                 return self._call("try", number, "relabel", *paths)
             case ReloadManager():

@@ -28,6 +28,7 @@ from shardwright.platforms.hosts.blueprint.model import (
     PackageSource,
 )
 from shardwright.platforms.hosts.blueprint.sidecars import install_sidecars, sidecar_services
+from shardwright.platforms.hosts.changes import retired_files
 from shardwright.platforms.hosts.changes.actions import (
     AcceptMove,
     Action,
@@ -151,6 +152,7 @@ def changes(
         *_ownership(blueprint, state),
         *(Change(Stage.FIREWALL, text, action) for text, action in firewall.opening_changes(blueprint, state)),
         *_modules(blueprint, state, files),
+        *(Change(Stage.FILES, text, action) for text, action in retired_files.before_start(blueprint, state)),
         *file_changes(files, state),
         *_unused_files(blueprint, state, files),
         *_renamed_marks(blueprint, state),

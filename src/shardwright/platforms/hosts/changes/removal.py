@@ -15,6 +15,7 @@ from shardwright.model.plan import Hazard
 from shardwright.platforms.hosts.blueprint.model import Blueprint, BundleSource, Instance
 from shardwright.platforms.hosts.blueprint.paths import KEY_RECORD, default_data
 from shardwright.platforms.hosts.blueprint.sidecars import remove_sidecars
+from shardwright.platforms.hosts.changes import retired_files
 from shardwright.platforms.hosts.changes.actions import Remove
 from shardwright.platforms.hosts.changes.plan import Change
 from shardwright.platforms.hosts.changes.power import is_busy
@@ -48,6 +49,7 @@ def removals(blueprint: Blueprint, state: HostState, *, with_data: bool) -> tupl
     found = [*_services(blueprint, state), *rules, *_data_note(blueprint, state, with_data)]
     if not with_data:
         found += _eviction_limits(blueprint, state)
+        found += (Change(Removal.FILES, *change) for change in retired_files.before_removal(blueprint, state))
     found += _files(blueprint, state)
     if with_data:
         found += _data(blueprint, state)

@@ -233,7 +233,7 @@ one_instance() { # name|config|data|started|pidfile
   [ ! -f "${config%.conf}.named" ] || named=$(tr '\n' ' ' <"${config%.conf}.named")
   [ ! -f "$config" ] || awk -v n="$name" -v named="$named" '/^[a-z]/ { named = named " " $1 }
     /^# pending: / { named = named substr($0, 11) }
-    /^[A-Za-z]/ { line = $0; gsub(/\t/, " ", line)
+    /^([A-Za-z]|# appendonly is being switched)/ { line = $0; gsub(/\t/, " ", line)
       if ($1 == "user" && line !~ /[<>"\047]/) gsub(/ [#!][^ ]*/, "", line) # its rights, unless it may have a password
       else if (tolower($1) ~ /^(user|sentinel)$|pass|auth$/) line = $1 # no secret leaves the host
       print "config-line\t" n "\t" line }

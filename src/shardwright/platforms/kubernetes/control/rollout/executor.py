@@ -20,7 +20,7 @@ from shardwright.platforms.kubernetes.control.rollout.start_pods import PodStart
 from shardwright.platforms.kubernetes.control.rollout.trials import try_images, try_modules
 from shardwright.platforms.kubernetes.control.storage.disk_pods import end_disk_pods
 from shardwright.platforms.kubernetes.control.storage.volumes import (
-    drop_eviction_notes,
+    drop_notes,
     label_unused,
     mark_claims,
     read_claims,
@@ -130,7 +130,7 @@ class RolloutRun:
         blueprint, snapshot, writer = self.rollout.blueprint, self.rollout.snapshot, self.writer
         writer.note(label_unused(writer.api, snapshot.claims, declared_names(writer.spec), add=False))
         writer.apply(changes)
-        drop_eviction_notes(writer.api, snapshot.claims)
+        drop_notes(writer.api, snapshot.claims)
         for name in blueprint.policies.surplus:
             writer.delete("NetworkPolicy", name)
         try:

@@ -11,8 +11,9 @@ from shardwright.platforms.kubernetes.control.own_objects import read_objects
 from shardwright.platforms.kubernetes.ownership import MARK, labels_of
 from shardwright.platforms.kubernetes.pending_files import SHARED
 from shardwright.platforms.kubernetes.pruning import missing_protection
-from shardwright.platforms.kubernetes.volumes import EVICTS_FROM, UNUSED, noted_limits
+from shardwright.platforms.kubernetes.volumes import APPENDONLY, EVICTS_FROM, UNUSED
 from shardwright.ports import Clock
+from shardwright.server.appendonly import appendonly_of
 from shardwright.server.pending_settings import eviction_limit
 from shardwright.spec.model import ClusterSpec
 from shardwright.waiting import Wait
@@ -66,15 +67,19 @@ def release_set(api: Api, clock: Clock, name: str) -> None:
 
 
 def note_eviction_limit(api: Api, spec: ClusterSpec) -> None:
-    """Call this before the ConfigMap is deleted. Else the next deploy can't know that its servers would evict keys."""
+    """Call this before the ConfigMap is deleted. Else the next deploy can't know that its servers would evict keys.
+
+    It notes `appendonly`, too: with another value, they would start from the wrong file.
+    """
     files = (api.get("ConfigMap", spec.name) or {}).get("data") or {}
     if SHARED not in files:
         return
-    note = {EVICTS_FROM: str(eviction_limit(files[SHARED]))}
+    note = {EVICTS_FROM: str(eviction_limit(files[SHARED])), APPENDONLY: appendonly_of(files[SHARED])}
     api.run_parallel(lambda name: api.mark("PersistentVolumeClaim", name, annotations=note), read_claims(api, spec))
 
 
-def drop_eviction_notes(api: Api, claims: Mapping[str, Mapping[str, Any]]) -> None:
+def drop_notes(api: Api, claims: Mapping[str, Mapping[str, Any]]) -> None:
     """Call this once the ConfigMap exists. Later deploys would make the notes untrue."""
-    for name in noted_limits(claims):
-        api.mark("PersistentVolumeClaim", name, annotations={EVICTS_FROM: None})
+    for name, claim in claims.items():
+        if {EVICTS_FROM, APPENDONLY}.intersection(claim["metadata"].get("annotations") or ()):
+            api.mark("PersistentVolumeClaim", name, annotations={EVICTS_FROM: None, APPENDONLY: None})

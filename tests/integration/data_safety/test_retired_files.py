@@ -1,0 +1,155 @@
+"""Files that a server no longer writes never pass for its data, and those that it does write stay."""
+
+from __future__ import annotations
+
+import time
+from dataclasses import dataclass
+
+import pytest
+import redis
+from tests.integration.data_safety.outages import made
+from tests.kit.failures.bad_disks import at
+from tests.kit.projects.environments import CANARY
+from tests.kit.projects.local_cluster import Local
+
+__all__ = ["made"]
+pytestmark = [pytest.mark.engine, pytest.mark.independent]
+
+SPEC = """\
+name: {name}
+engine: bundled
+spread: none
+{form}
+hosts:
+  - {{name: here, address: 127.0.0.1, connect: "@local", ports: {ports}}}
+ssh: {{sudo: false}}
+service_manager: direct
+user: ""
+paths: {{base: ./base}}
+security: {{password: {{env: SHARDWRIGHT_PASSWORD}}}}
+persistence: {persistence}
+"""
+FORMS = {
+    "standalone": ("mode: standalone", 1),
+    "sentinel": ("mode: sentinel", 3),
+    "cluster": ("shards: 3\nreplicas: 1\nbus_offset: 10", 6),
+}
+AOF, SNAPSHOTS, NOTHING = "{aof: true}", "{aof: false}", "{aof: false, save: []}"
+CONSENT = ("--allow", "shortens-durability")
+LOSS = "stops-servers,restart-loses-keys"
+KEYS = ("deleted", "kept", "later")
+long = pytest.mark.long
+
+
+@dataclass
+class Servers:
+    made: Local
+    mode: str
+
+    @property
+    def ports(self) -> list[int]:
+        return self.made.ports[: FORMS[self.mode][1]]
+
+    def run(self, verb: str, *options: str, code: int = 0) -> str:
+        done = self.made.shardwright(verb, ".", *options)
+        assert done.code == code, done
+        return done.out + done.err
+
+    def deploy(self, persistence: str, *options: str, code: int = 0) -> str:
+        form = FORMS[self.mode][0]
+        self.made.write(SPEC.format(name=self.made.name, form=form, ports=self.ports, persistence=persistence))
+        return self.run("deploy", *options, code=code)
+
+    def remove(self, consents: str = "stops-servers") -> None:
+        self.run("remove", "--allow", consents)
+
+    def client(self) -> redis.Redis | redis.RedisCluster:
+        if self.mode == "cluster":
+            return redis.RedisCluster("127.0.0.1", self.ports[0], password=CANARY, decode_responses=True)
+        return next(at(port) for port in self.ports if at(port).info()["role"] == "master")
+
+    def keys(self) -> list[str]:
+        client = self.client()
+        return [key for key in KEYS if client.exists(key)]
+
+    def fill(self, persistence: str) -> None:
+        self.deploy(persistence)
+        self.client().set("deleted", "old")
+        self.client().set("kept", "old")
+        for port in self.ports:
+            at(port).save()
+
+    def switch_and_write(self, persistence: str) -> None:
+        self.deploy(persistence, *CONSENT)
+        self.client().delete("deleted")
+        self.client().set("later", "new")
+
+
+@pytest.mark.parametrize(
+    ("mode", "before", "after"),
+    [
+        pytest.param("standalone", AOF, NOTHING, id="standalone"),
+        pytest.param("standalone", AOF, AOF, id="standalone-with-aof-again", marks=long),
+        pytest.param("standalone", SNAPSHOTS, SNAPSHOTS, id="standalone-with-snapshots-again", marks=long),
+        pytest.param("sentinel", AOF, NOTHING, id="sentinel", marks=long),
+        pytest.param("cluster", AOF, NOTHING, id="cluster", marks=long),
+        pytest.param("cluster", AOF, AOF, id="cluster-with-aof-again", marks=long),
+    ],
+)
+def test_a_removed_cache_starts_empty(made: Local, mode: str, before: str, after: str) -> None:
+    servers = Servers(made, mode)
+    servers.fill(before)
+    servers.switch_and_write(NOTHING)
+    servers.remove(LOSS)
+    servers.deploy(after)
+    assert servers.keys() == []
+    assert made.run().changed_nothing
+
+
+@long
+def test_the_switch_itself_retires_the_files(made: Local) -> None:
+    servers = Servers(made, "standalone")
+    servers.fill(AOF)
+    servers.switch_and_write(NOTHING)
+    assert servers.keys() == ["kept", "later"]
+    (retired,) = made.base.glob("data/*/*/retired")
+    assert sorted(path.name for path in retired.iterdir()) == ["appendonlydir", "dump.rdb"]
+    servers.run("stop", "--allow", LOSS)
+    servers.run("start")
+    assert servers.keys() == []
+
+
+@long
+@pytest.mark.parametrize("mode", ["standalone", "cluster"])
+def test_a_cache_that_is_down_gets_persistence_and_starts_empty(made: Local, mode: str) -> None:
+    servers = Servers(made, mode)
+    servers.fill(SNAPSHOTS)
+    servers.switch_and_write(NOTHING)
+    made.end()
+    servers.deploy(AOF, "--allow", "starts-empty")
+    assert servers.keys() == []
+
+
+@long
+@pytest.mark.parametrize(("mode", "after"), [("standalone", SNAPSHOTS), ("standalone", AOF), ("cluster", AOF)])
+def test_snapshots_are_loaded_and_not_the_former_aof(made: Local, mode: str, after: str) -> None:
+    servers = Servers(made, mode)
+    servers.fill(AOF)
+    servers.switch_and_write(SNAPSHOTS)
+    time.sleep(1.1)  # seconds are all that files and snapshots tell
+    servers.remove()
+    servers.deploy(after)
+    assert servers.keys() == ["kept", "later"]
+
+
+@long
+@pytest.mark.parametrize(("mode", "after"), [("standalone", NOTHING), ("standalone", SNAPSHOTS), ("cluster", NOTHING)])
+def test_a_removed_aof_is_loaded_whatever_the_spec_says_now(made: Local, mode: str, after: str) -> None:
+    servers = Servers(made, mode)
+    servers.fill("{aof: true, save: []}")
+    servers.client().set("later", "new")
+    servers.remove()
+    assert "shortens-durability" in servers.deploy(after, code=4)
+    assert servers.keys() == [*KEYS]
+    servers.deploy(after, *CONSENT)
+    assert servers.keys() == [*KEYS]
