@@ -28,7 +28,7 @@ def test_the_tutorial_runs_as_written(tmp_path: Path) -> None:
         assert sum(bool(shown) for _, shown in steps) == page.count("```text")
         script = "".join(f"{{\n{typed}}} >{tmp_path}/{n}.out 2>&1\n" for n, (typed, _) in enumerate(steps))
         # A run that has gone wrong still reaches the removal at the end.
-        script = f"trap 'echo FAILED' ERR\n{script}"
+        script = f"trap 'echo FAILED $?' ERR\n{script}"
         variables = {
             "HOME": os.environ["HOME"],
             "PATH": f"{Path(sys.executable).parent}:/usr/bin:/bin",
@@ -41,5 +41,8 @@ def test_the_tutorial_runs_as_written(tmp_path: Path) -> None:
         lines = [" ".join(line.split()) for line in printed.splitlines()]
         for wanted in (" ".join(line.split()) for line in shown.splitlines()):
             assert any(line.startswith(wanted) for line in lines), f"{typed}\nlacks {wanted!r}:\n{printed}"
-        assert ("FAILED" in lines) == ("error" in shown.lower()), f"{typed}\n{printed}"
+        failures = [line for line in lines if re.fullmatch(r"FAILED \d+", line)]
+        assert bool(failures) == ("error" in shown.lower()), f"{typed}\n{printed}"
+        if "nothing was changed" in shown:
+            assert failures == ["FAILED 4"], f"{typed}\n{printed}"
     assert not (tmp_path / "tutorial").exists()

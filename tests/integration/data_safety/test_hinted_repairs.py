@@ -113,3 +113,32 @@ def test_data_without_its_mark_needs_a_second_consent(watched: Deployment) -> No
     assert "opens-foreign-data" in consent
     succeeds(f"{line} {consent}", watched)
     await_keys(watched, len(KEYS))
+
+
+@pytest.mark.long
+def test_a_missing_directory_is_not_made_and_keeps_no_other_server_down(watched: Deployment) -> None:
+    primary = deploy_with_keys(watched)
+    missing, other = (port for port in watched.ports if port != primary)
+    watched.kill(missing)
+    data = data_of(watched, missing)
+    data.rename(watched.base / "unmounted")
+    # A run that goes on would write these files.
+    watched.write(watched.spec("settings: {maxmemory: 64mb}", down_after=30))
+    configs = {path: path.read_bytes() for path in watched.base.glob("config/*/*.conf")}
+
+    for options in (["--dry"], []):
+        done = watched.shardwright("deploy", ".", *options)
+        assert (done.code, "[data-dir-unmarked]" in done.out + done.err) == (4, True), done
+    assert not data.exists()
+    assert {path: path.read_bytes() for path in configs} == configs
+
+    watched.kill(other)
+    done = watched.shardwright("deploy", ".")
+    assert (done.code, "[data-dir-unmarked]" in done.err) == (4, True), done
+    assert "nothing was changed" not in done.err
+    assert not data.exists()
+    assert watched.at(other).ping()
+
+    (watched.base / "unmounted").rename(data)
+    succeeds(DEPLOY, watched)
+    await_keys(watched, len(KEYS))

@@ -492,7 +492,7 @@ def test_storage_is_mounted_first_and_only_one_private_file_has_the_password(thr
     victim = three.hosts[2]
     victim.exec("systemctl stop shardwright-trial@6379; umount /var/lib/shardwright")
     again = three.run()
-    explained(again, 5, "data-dir-unmarked", "h3 (", "/var/lib/shardwright/trial/6379", "mount the file system")
+    explained(again, 4, "data-dir-unmarked", "h3 (", "/var/lib/shardwright/trial/6379", "mount the file system")
 
 
 @pytest.mark.long

@@ -74,7 +74,12 @@ from shardwright.platforms.hosts.firewall.wanted import needed_ports
 from shardwright.platforms.hosts.platform import HostsPlatform
 from shardwright.platforms.hosts.script_errors import subject
 from shardwright.platforms.hosts.state import marks, moved_names, preflight, saved_layout, unseen_parts
-from shardwright.platforms.hosts.state.data_directories import awaits_mount, instances_with_data, refused_starts
+from shardwright.platforms.hosts.state.data_directories import (
+    awaits_mount,
+    has_others_to_start,
+    instances_with_data,
+    refused_starts,
+)
 from shardwright.platforms.hosts.state.host_findings import host_notes, warning_lines
 from shardwright.platforms.hosts.state.left_data import empty_start
 from shardwright.platforms.hosts.state.older_engines import host_engine, older_engines
@@ -270,6 +275,10 @@ class HostSite(RunHosts, KeepsDisks, KeepsLook, StartsServers, SwitchesBus):
             raise merged(refusals, subject="checks or changes")
         if takeover_refusal := takeover.refusal(self.session, self.inspections):
             raise takeover_refusal
+        # A missing disk must not keep other servers down. If there are any, `configure` refuses after their start.
+        starts_others = any(host.locked_out or has_others_to_start(*host.blueprint_and_state) for host in self.included)
+        if not starts_others and (refusals := self._refused_starts()):
+            raise merged(refusals, subject="checks or changes")
         if check_passwords.config_changes(self.inspections):
             running = check_passwords.running_seats(self.included, self.session.environment.servers)
             check_passwords.require_contact(running, self.session.transport)
@@ -308,12 +317,14 @@ class HostSite(RunHosts, KeepsDisks, KeepsLook, StartsServers, SwitchesBus):
         shared = [error for error in refusals if error not in own]
         return replace(places[0], refusals=(*places[0].refusals, *shared)), *places[1:]
 
-    def _refused_starts(self) -> Iterator[ShardwrightError]:
-        """What the guards would refuse, unless a remount or the user's own steps come first."""
+    def _refused_starts(self, *, is_final: bool = False) -> list[ShardwrightError]:
+        """The refusals of lost marks. Until `is_final`, a remount or the user's own steps may bring a disk back."""
+        refusals: list[ShardwrightError] = []
         for host in self.included:
-            may_change = self.session.request.remount or host.spec.name in self._unsettled
+            may_change = not is_final and (self.session.request.remount or host.spec.name in self._unsettled)
             if host.seen is not None and not host.starts_empty and not may_change:
-                yield from refused_starts(subject(host.spec), *host.seen)
+                refusals += refused_starts(subject(host.spec), *host.seen)
+        return refusals
 
     def _with_shared_refusals(self, own: Sequence[ShardwrightError]) -> list[ShardwrightError]:
         """Add what no single host can know to the hosts' `own` refusals."""
@@ -558,6 +569,8 @@ class HostSite(RunHosts, KeepsDisks, KeepsLook, StartsServers, SwitchesBus):
                 before_start()
                 self._end_pause_of_stop()
             self.change(stage.value, partial(due_changes, stage))
+        if Stage.SERVICES in stages and (refusals := self._refused_starts(is_final=True)):
+            raise merged(refusals, subject="checks or changes")
 
     def follow_bus(self, switch: BusSwitch) -> None:
         """See `SwitchesBus.follow_bus`."""

@@ -12,7 +12,7 @@ running server, and only then (`settled=True`) writes the line from `cluster.yml
 from __future__ import annotations
 
 import re
-from collections.abc import Iterable, Iterator
+from collections.abc import Collection, Iterator
 from dataclasses import dataclass, field, replace
 from enum import StrEnum
 
@@ -51,6 +51,7 @@ from shardwright.platforms.hosts.changes.nodes_conf import RestoreIdentity, is_r
 from shardwright.platforms.hosts.firewall import changes as firewall
 from shardwright.platforms.hosts.repository.changes import install_from_repository, remove_pins
 from shardwright.platforms.hosts.repository.channel import repository_of
+from shardwright.platforms.hosts.state.data_directories import awaiting_disk
 from shardwright.platforms.hosts.state.deployed_guard import newer_guard_on, without_guard
 from shardwright.platforms.hosts.state.host_questions import OPENSSL, give_back_path, parent
 from shardwright.platforms.hosts.state.kernel_settings import kernel_warnings, meets, own_settings
@@ -123,7 +124,7 @@ class HostChanges:
 
 
 def changes(
-    blueprint: Blueprint, state: HostState, *, settled: bool = False, given_up: Iterable[Instance] = ()
+    blueprint: Blueprint, state: HostState, *, settled: bool = False, given_up: Collection[Instance] = ()
 ) -> HostChanges:
     """The changes that the host needs, in order.
 
@@ -145,11 +146,12 @@ def changes(
     if newer := newer_guard_on(blueprint, state):
         files = without_guard(files, blueprint, state)
         warnings.append((NEWER, newer.warning))
+    diskless = awaiting_disk(blueprint, state, given_up)
     found = [
         *_engine(blueprint, state),
         *_tools(blueprint, state),
         *_mounts(blueprint, state),
-        *_ownership(blueprint, state),
+        *_ownership(blueprint, state, diskless),
         *(Change(Stage.FIREWALL, text, action) for text, action in firewall.opening_changes(blueprint, state)),
         *_modules(blueprint, state, files),
         *(Change(Stage.FILES, text, action) for text, action in retired_files.before_start(blueprint, state)),
@@ -159,7 +161,7 @@ def changes(
         *_labels(state),
         *_kernel(blueprint, state),
         *(giving_up(instance, Stage.SERVICES) for instance in given_up),
-        *_services(blueprint, state, files),
+        *_services(blueprint, state, files, diskless),
         *(Change(Stage.SERVICES, text, action) for text, action in sidecar_services(blueprint, state)),
     ]
     return HostChanges(
@@ -260,7 +262,7 @@ def _mounts(blueprint: Blueprint, state: HostState) -> Iterator[Change]:
             yield Change(Stage.MOUNTS, f"mount {mount.source} on {mount.target}", mount)
 
 
-def _ownership(blueprint: Blueprint, state: HostState) -> Iterator[Change]:
+def _ownership(blueprint: Blueprint, state: HostState, diskless: Collection[Instance]) -> Iterator[Change]:
     if blueprint.user and not (state.user and state.group):
         name = blueprint.user.name
         text = (
@@ -269,6 +271,9 @@ def _ownership(blueprint: Blueprint, state: HostState) -> Iterator[Change]:
         yield Change(Stage.OWNERSHIP, text, CreateUser(name))
     for directory in blueprint.directories:
         now = state.path(directory.path)
+        # It would be made below the mount point, on the wrong disk.
+        if now.kind == "absent" and any(f"{one.data}/".startswith(f"{directory.path}/") for one in diskless):
+            continue
         if now.kind == "absent":
             yield Change(Stage.OWNERSHIP, f"make {directory.path}", directory)
         elif wrong := _wrong(directory, now):
@@ -347,9 +352,11 @@ def _kernel(blueprint: Blueprint, state: HostState) -> Iterator[Change]:
             yield Change(Stage.KERNEL, f"set {setting.name} to {setting.value} (was {now.value})", setting)
 
 
-def _services(blueprint: Blueprint, state: HostState, files: tuple[File, ...]) -> Iterator[Change]:
+def _services(
+    blueprint: Blueprint, state: HostState, files: tuple[File, ...], diskless: Collection[Instance]
+) -> Iterator[Change]:
     manager = blueprint.manager
-    waiting = awaiting_takeover(blueprint, state)
+    waiting = (*awaiting_takeover(blueprint, state), *diskless)
     running = tuple(i for i in blueprint.instances if is_running(i, state, manager))
     stopped = tuple(i for i in blueprint.instances if i not in running and i not in waiting and not has_left(i, state))
     if manager is ServiceManager.SYSTEMD:
@@ -372,7 +379,7 @@ def _services(blueprint: Blueprint, state: HostState, files: tuple[File, ...]) -
         yield Change(Stage.SERVICES, f"accept the moved data of {_listed(moved)}", AcceptMove(moved))
     for instance in interrupted(blueprint, state):
         yield Change(Stage.SERVICES, f"finish the takeover of {instance.name}", TakeOver(instance))
-    lost = servers_without_node_list(blueprint, state)
+    lost = tuple(i for i in servers_without_node_list(blueprint, state) if i not in diskless)
     if ready := tuple(i for i in stopped if i not in lost):
         yield Change(Stage.SERVICES, f"start {_listed(ready)}", StartInstances(ready))
     for instance in lost:

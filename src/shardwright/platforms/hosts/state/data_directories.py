@@ -10,14 +10,14 @@ from __future__ import annotations
 import re
 from collections.abc import Collection, Iterator
 
-from shardwright.errors import ApplyError, PlanError, ShardwrightError
+from shardwright.errors import PlanError, ShardwrightError
 from shardwright.model.disk import Disk
 from shardwright.model.hazard_kind import HazardKind
 from shardwright.model.plan import Hazard
 from shardwright.platforms.hosts.blueprint.model import Blueprint, Instance, Mount
 from shardwright.platforms.hosts.state.marks import former_name, mark_of
 from shardwright.platforms.hosts.state.model import HostState, ProcessState
-from shardwright.platforms.hosts.state.running_instances import is_running, server_process
+from shardwright.platforms.hosts.state.running_instances import has_left, is_running, server_process
 from shardwright.platforms.hosts.storage.mounted_exports import instances_on, other_export
 from shardwright.platforms.hosts.takeover.old_servers import awaiting_takeover
 from shardwright.server.limits import COPY_FIRST
@@ -84,21 +84,45 @@ def lost_marks(blueprint: Blueprint, state: HostState) -> tuple[Instance, ...]:
     for instance in blueprint.instances:
         if is_running(instance, state, blueprint.manager) or instance in awaiting_takeover(blueprint, state):
             continue
+        if has_left(instance, state):  # no run starts it
+            continue
         disk = unreadable_disk(instance, blueprint, state)
         if disk is not None and not disk.pending and instance.name not in state.stale:
             lost.append(instance)
     return tuple(lost)
 
 
-def refused_starts(who: str, blueprint: Blueprint, state: HostState) -> Iterator[ApplyError]:
-    """For a preview: the guard's refusals of `lost_marks`. A run leaves them to the guard, so that other hosts start."""
+def refused_starts(who: str, blueprint: Blueprint, state: HostState) -> Iterator[PlanError]:
+    """The refusals of `lost_marks`, in the guard's words."""
     for instance in lost_marks(blueprint, state):
-        yield ApplyError(
+        yield PlanError(
             "data-dir-unmarked",
             f"{who}: {instance.data} has lost its mark: its file system is not mounted, or it was emptied",
             hint="mount the file system; only if its data is gone, deploy with --data allow=starts-empty, which uses the "
             "other members' copies",
         )
+
+
+def awaiting_disk(blueprint: Blueprint, state: HostState, given_up: Collection[Instance]) -> tuple[Instance, ...]:
+    """The processes that get no directory and no start, because a disk of their host may not be mounted.
+
+    These are the `lost_marks`, unless they are `given_up`, and with them the new ones, which would use the same disk.
+    """
+    if all(instance in given_up for instance in lost_marks(blueprint, state)):
+        return ()
+    stopped = (one for one in blueprint.instances if not is_running(one, state, blueprint.manager))
+    return tuple(one for one in stopped if not state.data_of(one.name).mark)
+
+
+def has_others_to_start(blueprint: Blueprint, state: HostState) -> bool:
+    """Whether a process that was deployed before is down, apart from the `lost_marks`."""
+    lost = lost_marks(blueprint, state)
+    for one in (*blueprint.instances, *blueprint.sidecars):
+        if one in lost or is_running(one, state, blueprint.manager) or has_left(one, state):
+            continue
+        if state.path(one.config).kind == "file" or state.data_of(one.name).held:
+            return True
+    return False
 
 
 def moved_data(blueprint: Blueprint, state: HostState) -> Iterator[Hazard]:
