@@ -182,3 +182,32 @@ def test_a_lower_maxmemory_after_a_removal_needs_its_consent(made: SentinelPods,
     assert made.at("cache").dbsize() == 200
     assert made.at("cache").config_get("maxmemory-policy") == {"maxmemory-policy": "allkeys-lru"}
     assert "evicts-from" not in pods.kubectl("get", "persistentvolumeclaims", "--output=json")
+
+
+@pytest.mark.long
+def test_after_a_removal_the_server_starts_from_the_files_that_it_wrote_last(made: SentinelPods) -> None:
+    pods, nothing = made.pods, "{aof: false, save: []}"
+
+    def write(persistence: str) -> None:
+        pods.write(STANDALONE, ('{aof: false, save: ["3600 1"]}', persistence))
+
+    def remove() -> None:
+        code, output = pods.run("remove", "--allow", "stops-servers,restart-loses-keys")
+        assert code == 0, output
+
+    write("{aof: true, save: []}")
+    made.deploy()
+    made.at("cache").set("greeting", "hello")
+    remove()
+    write(nothing)
+    code, output = pods.run("deploy")
+    assert (code, "shortens-durability" in output) == (4, True), output
+    made.deploy("--allow", "shortens-durability")
+    assert made.at("cache").delete("greeting") == 1
+
+    remove()
+    write("{aof: true}")
+    made.deploy()
+    assert made.at("cache").dbsize() == 0
+    assert made.at("cache").config_get("appendonly") == {"appendonly": "yes"}
+    assert "shardwright/appendonly" not in pods.kubectl("get", "persistentvolumeclaims", "--output=json")

@@ -166,6 +166,9 @@ class FakeKubernetes:
                 if path.rpartition("/")[0] == directory[1]:
                     lines += [path.rpartition("/")[2], *(f" {line}" for line in content.splitlines())]
             return [*lines, "."]
+        if " sh retire " in text:
+            self.server(pod).aof = self.server(pod).snapshot = None
+            return ["retired"]
         if owner := re.search(rf" {NAMESPACE}/(cache-\S+)", text):
             return [*self._survey(self.server(owner[1])), "marked", "done"]
         return []
