@@ -11,6 +11,7 @@ from tests.integration.data_safety.outages import made
 from tests.kit.failures.bad_disks import at
 from tests.kit.projects.environments import CANARY
 from tests.kit.projects.local_cluster import Local
+from tests.kit.waiting import wait_for
 
 __all__ = ["made"]
 pytestmark = [pytest.mark.engine, pytest.mark.independent]
@@ -65,6 +66,8 @@ class Servers:
 
     def client(self) -> redis.Redis | redis.RedisCluster:
         if self.mode == "cluster":
+            # A refused deploy ends before servers that it has started have found each other.
+            wait_for(lambda: all(at(port).cluster("info")["cluster_state"] == "ok" for port in self.ports), limit=120)
             return redis.RedisCluster("127.0.0.1", self.ports[0], password=CANARY, decode_responses=True)
         return next(at(port) for port in self.ports if at(port).info()["role"] == "master")
 
