@@ -29,6 +29,8 @@ WITHOUT_SHELL = "oliver006/redis_exporter:v1.97.0"
 """Each other image of a sidecar has a shell and `_PROGRAMS`."""
 _PROGRAMS = ("/redis_exporter", "/usr/local/sbin/haproxy")
 _NO_SHELL = 'unable to start container process: exec: "sh": executable file not found in $PATH'
+_SELECT_DATABASE, _END_OF_SNAPSHOT = 254, 255
+"""The opcodes that follow the header of a snapshot with keys, and of one without."""
 _KEPT_CLASS = {"annotations": {"storageclass.kubernetes.io/is-default-class": "true"}, "name": "kept"}
 _SIDECARS = "/sidecars/etc/shardwright"
 """Where `Sandbox.files` has the files that only the containers of sidecars see."""
@@ -170,7 +172,10 @@ class FakeKubernetes:
             self.server(pod).aof = self.server(pod).snapshot = None
             return ["retired"]
         if owner := re.search(rf" {NAMESPACE}/(cache-\S+)", text):
-            return [*self._survey(self.server(owner[1])), "marked", "done"]
+            server = self.server(owner[1])
+            if "' sh aside " in text:
+                server.aof = server.snapshot = None
+            return [*self._survey(server), "marked", "done"]
         return []
 
     def _survey(self, server) -> list[str]:
@@ -178,7 +183,13 @@ class FakeKubernetes:
         if server.aof is None:
             return ["empty"]
         lines = [f"clock {now:.3f}", f"clock {now:.3f}", "now format 1"]
-        lines += [f"now aof {EPOCH + server.last_write + 0.001:.3f} {len(server.aof.keys)} tail 0 1"]
+        changed, size = EPOCH + server.last_write + 0.001, 9 + len(server.aof.keys)
+        if server.is_base_only:
+            first_opcode = _SELECT_DATABASE if server.aof.keys else _END_OF_SNAPSHOT
+            lines += [f"now aof {changed:.3f} {size} tail {first_opcode} appendonly.aof.1.base.rdb"]
+            lines += [f"now base {size} {int(changed)} {changed:.3f}"]
+        else:
+            lines += [f"now aof {changed:.3f} {size} tail {_SELECT_DATABASE} appendonly.aof.1.incr.aof"]
         lines += ["now crashed"] * disk.crashed + ["now replica"] * disk.replica
         lines += [f"now follows {disk.follows[0]} {disk.follows[1]}"] if disk.follows else []
         return lines + [f"node {line}" for line in disk.nodes.splitlines()]
@@ -304,6 +315,8 @@ class FakeKubernetes:
             self._volumes[name] = volume
             for process in processes.values():
                 self.servers.wipe(process)
+            if "server" in processes:
+                processes["server"].note_base()  # its first file has no write
         self.servers.programs[name] = ENGINES[container["image"]]
         if container["name"] == "sentinel":
             return self._run_sentinel(name, files)

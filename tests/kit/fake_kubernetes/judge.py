@@ -68,7 +68,7 @@ def pod_faults(kubernetes: FakeKubernetes) -> Iterator[str]:
         yield from (f"{name}: {fault}" for fault in faults)
 
 
-def end_faults(deployment: Deployment) -> Iterator[str]:
+def end_faults(deployment: Deployment, written: Mapping[str, str] = KEYS) -> Iterator[str]:
     """What is amiss in a deployment that should be whole."""
     kubernetes, keys = deployment.kubernetes, {}
     for stateful_set in deployment.api.objects["StatefulSet"].values():
@@ -78,7 +78,7 @@ def end_faults(deployment: Deployment) -> Iterator[str]:
                 yield f"{name} is not Ready"
             if name != SENTINEL_POD:
                 keys |= {_text(key): _text(value) for key, value in kubernetes.server(name).keys.items()}
-    yield from (f"{key} is lost" for key, value in KEYS.items() if keys.get(key) != value)
+    yield from (f"{key} is lost" for key, value in written.items() if keys.get(key) != value)
 
 
 def _running_members(kubernetes: FakeKubernetes, pod: str) -> list[str]:

@@ -139,8 +139,8 @@ class Deployment:
         with self._in_memory(), closing(Api(lambda: _LOGIN, NAMESPACE, self.clock)) as api:
             yield api
 
-    def write_keys(self) -> None:
-        """Send each of `KEYS` to all servers. The one that may take it does."""
+    def write_keys(self, keys: Mapping[str, str] = KEYS) -> None:
+        """Send each key to all servers. The one that may take it does."""
         environment = self.environment()
         seats = [Seat(name, name) for name in self.kubernetes.with_servers]
         spec = environment.spec
@@ -149,7 +149,7 @@ class Deployment:
             certificates = certificates_of_stored_ca(spec, Leaf(self._ca[0], Secret(self._ca[1])), "cache-ca")
         environment = Environment(environment.path, spec, places=self.kubernetes.servers, in_secret=certificates)
         transport = self.kubernetes.servers.transport(environment, environment.spec.security.login, Effects())
-        transport.ask(dict.fromkeys(seats, tuple(("SET", *pair) for pair in KEYS.items())), timeout=1)
+        transport.ask(dict.fromkeys(seats, tuple(("SET", *pair) for pair in keys.items())), timeout=1)
         transport.close()
         self.clock.sleep(2)
 
