@@ -1,4 +1,4 @@
-"""The user that shardwright makes for the sidecars of pods, and a Secret of others that has the cluster's name."""
+"""A first password in pods, the user that shardwright makes for their sidecars, and a Secret of others with our name."""
 
 import re
 from base64 import b64decode, b64encode
@@ -8,17 +8,21 @@ from itertools import count
 
 import pytest
 from tests.kit.fake_cluster.transport import Killed
-from tests.kit.fake_kubernetes.operations import PASSWORD, RESTARTS
+from tests.kit.fake_kubernetes.judge import end_faults
+from tests.kit.fake_kubernetes.operations import PASSWORD, RESTARTS, TLS
 from tests.kit.fake_kubernetes.runs import Deployment, deployed
 from tests.kit.monitoring.sidecar_login import SIDECAR, password_in
 
-from shardwright.errors import ObservationError
+from shardwright.app.deploy.stages import Deploy
+from shardwright.errors import ApplyError, ObservationError, PlanError
 from shardwright.model.run import Command
 
 LONG = pytest.mark.long
 EXPORTER = {"exporter": {"image": "exporter:1"}}
 PROXY = EXPORTER | {"haproxy": {"image": "haproxy:1"}}
 OWN_USER = {"users": {"metrics": {"role": "exporter", "password": {"env": "NEXT"}}}}
+OPEN = {"security": {"password": None, "open": True}}
+FIRST_PASSWORD = {"security": {"password": {"env": "PASSWORD"}, "open": None}}
 FOREIGN = {"metadata": {"name": "cache"}, "data": {"redis-password": b64encode(b"theirs").decode()}}
 
 
@@ -143,6 +147,52 @@ def test_restarted_pods_let_in_the_proxies_of_those_that_have_yet_to_restart(fir
     assert not old_pods & uids(deployment)
     assert not accepts(secret(deployment, "cache")["server.conf"], user, password)
     assert_settled(deployment, edit)
+
+
+@pytest.mark.parametrize(
+    ("mode", "parts"),
+    [
+        ("sentinel", TLS | PROXY),
+        pytest.param("two-copies", {}, marks=LONG),
+        pytest.param("cluster", EXPORTER, marks=LONG),
+        pytest.param("standalone", EXPORTER, marks=LONG),
+    ],
+)
+def test_an_unfinished_first_password_that_also_enables_config_is_reverted_and_then_carried_out(mode, parts):
+    def end(_deploy):
+        raise ApplyError("step-refused", "the test ends the run here")
+
+    deployment = deployed(mode, parts | OPEN | {"settings": {"rename-command": 'CONFIG ""'}})
+    edit = FIRST_PASSWORD | {"settings": {"rename-command": None}}
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr(Deploy, "converge", end)
+        with pytest.raises(ApplyError, match="the test ends"):
+            deployment.deploy(edit, allow=RESTARTS)
+    assert deployment.deploy(allow=RESTARTS).report.healthy
+
+    assert deployment.deploy(edit, dry=True, allow=RESTARTS).error is None
+    assert deployment.deploy(edit, allow=RESTARTS).report.healthy
+    for name in deployment.kubernetes.with_servers:
+        assert not deployment.kubernetes.server(name).users["default"].accepts("any other password")
+    assert [*end_faults(deployment)] == []
+
+
+def test_closing_the_sentinel_of_a_third_pod_asks_first_while_all_servers_are_down():
+    deployment = deployed("two-copies", OPEN)
+    kubernetes = deployment.kubernetes
+    kubernetes.crashing.update(kubernetes.with_servers)
+    deployment.clock.sleep(10)
+    with pytest.raises(PlanError, match="disconnects-clients") as refusal:
+        deployment.deploy(FIRST_PASSWORD)
+    assert deployment.deploy(FIRST_PASSWORD, dry=True).error.message == refusal.value.message
+    assert deployment.api.writes == []
+
+    def start_with_new_files():
+        if any(write.kind == "Secret" for write in deployment.api.writes):
+            kubernetes.crashing.clear()
+
+    deployment.clock.every(0.25, start_with_new_files)
+    assert deployment.deploy(FIRST_PASSWORD, allow=("disconnects-clients",)).report.healthy
 
 
 def test_our_secret_avoids_that_of_others_and_keeps_its_name_when_theirs_goes():

@@ -10,12 +10,11 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Sequence
 from contextlib import closing
 
+from shardwright.app.deploy.server_plan import check_sentinels
 from shardwright.app.session import Session
 from shardwright.errors import ServersSilent, ShardwrightError
 from shardwright.members.replication.silence_remedies import CUT_OFF, refusal_hint
 from shardwright.members.security.control.password_rotation import OpenTransport, Rotation, refused
-from shardwright.model.consent import asks_for
-from shardwright.model.hazard_kind import HazardKind
 from shardwright.model.seat import Seat
 from shardwright.model.servers import Servers
 from shardwright.model.wire import Silence
@@ -114,13 +113,7 @@ def consents_of_sentinels(session: Session, visits: Sequence[HostInspection]) ->
     """If only Sentinels run, return the missing consent for their new files. Beside servers, a later stage asks."""
     if running_seats(visits, session.environment.servers) or not config_changes(visits):
         return []
-    try:
-        with session.context() as context:
-            session.mode.refuse_harmful_settings(context, ())
-    except ShardwrightError as error:
-        # Nothing else keeps the servers down: it is judged again once they run.
-        return [error] if asks_for(error, HazardKind.DISCONNECTS_CLIENTS) else []
-    return []
+    return check_sentinels(session)
 
 
 def running_seats(visits: Iterable[HostInspection], servers: Servers) -> tuple[Seat, ...]:

@@ -10,6 +10,7 @@ from functools import cached_property, partial
 from typing import TYPE_CHECKING, Any
 
 from shardwright.adapters.clock import RealClock
+from shardwright.app.deploy.server_plan import check_sentinels
 from shardwright.app.down_members import skip_down_members
 from shardwright.app.environment import Environment
 from shardwright.app.front_end import FrontEnd
@@ -188,6 +189,11 @@ class PodSite(AssignsVolumes, ExposesServers, Heals):
             refusals.append(PlanError("option-refused", text, hint="leave out restart=no"))
         with collected(refusals):
             self._refuse_outgrown_limit(rollout)
+        running = [pod for pod in rollout.snapshot.pods.values() if pod.running]
+        # Beside a server that runs, a later stage asks.
+        if not refusals and running and all(pod.serverless for pod in running) and rollout.rewrites_servers:
+            self.platform.look_at(rollout.snapshot.pods)
+            refusals += check_sentinels(self.session)
         if refusals:
             self._deploy.rollout = replace(rollout, refusals=refusals)
             raise as_one(refusals)
