@@ -136,6 +136,26 @@ def test_a_deploy_after_a_removal_leaves_each_volume_its_node(pods):
         assert "-disk-" not in pods.kubectl("get", "statefulsets,pods", "--output=name")
 
 
+def test_a_deploy_asks_before_it_opens_pods_that_have_all_lost_their_claims(pods):
+    pods.write(MODE)
+    with SentinelPods(pods).resolving() as ha:
+        ha.deploy()
+        ha.at(ha.primary()).mset({f"key-{n}": n for n in range(100)})
+        ha.deploy()
+        before = pods.uids()
+        pods.kubectl("delete", "pvc", "--all", "--wait=false")
+        pods.kubectl("delete", "pods", "--all", "--grace-period=1")
+        running = ("get", "pods", "--field-selector=status.phase=Running", "--output=name")
+        wait_for(lambda: len(pods.kubectl(*running).split()) == 3, "the new pods run", 180)
+        assert not before & pods.uids()
+        code, output = pods.run("deploy")
+        assert code == 4, output
+        assert "the last deploy found 100 keys" in output
+        assert pods.endpoints() == set()
+        ha.deploy("--allow=starts-empty")
+        assert ha.at(ha.primary()).dbsize() == 0
+
+
 def nodes(pods):
     found = json.loads(pods.kubectl("get", "pods", "--selector=shardwright/shard", "--output=json"))["items"]
     return {pod["metadata"]["name"]: pod["spec"].get("nodeName") for pod in found}

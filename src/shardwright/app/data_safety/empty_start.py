@@ -1,4 +1,4 @@
-"""Asks for ``starts-empty`` before hosts start a shard without the keys that a backup or the last deploy has counted.
+"""Asks for ``starts-empty`` before a run starts a shard without the keys that a backup or the last deploy has counted.
 
 Once clients write to the empty shard, no restore can simply replace it. So the question comes before the start, and
 never for a shard that serves already. Data files count as data even without keys: clients may have deleted them.
@@ -42,7 +42,7 @@ def refuse_empty_start(session: Session, recoveries: Sequence[Recovery]) -> None
         return
     if recoveries:
         slots = SlotSet()
-        for shard in shards_without_files(recoveries):
+        for shard in (*shards_without_files(recoveries), *_held_shards(recoveries)):
             slots |= shard.slots if session.environment.spec.mode.sharded else ALL_SLOTS
     else:
         slots = ALL_SLOTS if _is_unformed(session) else SlotSet()
@@ -56,8 +56,12 @@ def refuse_empty_start(session: Session, recoveries: Sequence[Recovery]) -> None
     consent = f"--data allow={HazardKind.STARTS_EMPTY}"
     if session.request.command is Command.START:
         consent = f" {DEPLOY_LINE} --allow starts-empty"
+    if isinstance(session.site, KeepsDisks):
+        elsewhere = "if the data is on a disk that is not mounted, mount it"
+    else:
+        elsewhere = "if old volumes have the data, bind them to the claims of the pods"
     hint = choices(
-        "if the data is on a disk that is not mounted, mount it, and run the same command again",
+        f"{elsewhere}, and run the same command again",
         _restore(session, slots, is_formed=bool(recoveries)),
         destroys=f"start without these keys: {consent}",
     )
@@ -81,17 +85,34 @@ def shards_without_files(recoveries: Sequence[Recovery]) -> list[ShardSurvey]:
     shards = []
     for recovery in recoveries:
         shard = recovery.shard
-        may_have_keys = any(member.position or member.damage or member.unknown for member in shard.members)
-        if not (may_have_keys or shard.primary.running or shard.orphaned):
+        if not (_may_have_keys(shard) or shard.primary.running or shard.orphaned):
             shards.append(shard)
     return shards
+
+
+def _held_shards(recoveries: Sequence[Recovery]) -> list[ShardSurvey]:
+    """The shards whose members have started by themselves without data, as pods do. They serve only after a deploy."""
+    shards = []
+    for recovery in recoveries:
+        shard = recovery.shard
+        # A server that answers has a position, unless its guard holds it.
+        if shard.primary.answers and not shard.orphaned and not _may_have_keys(shard):
+            shards.append(shard)
+    return shards
+
+
+def _may_have_keys(shard: ShardSurvey) -> bool:
+    return any(member.position or member.damage or member.unknown for member in shard.members)
 
 
 def _may_ask(session: Session) -> bool:
     """Servers that save nothing start empty each time."""
     persistence = session.environment.spec.persistence
     is_allowed = any(consent in session.request.allow for consent in _CONSENTS)
-    return isinstance(session.installed, KeepsDisks) and bool(persistence.aof or persistence.save) and not is_allowed
+    # `start` takes no consents, and no deploy starts pods that were stopped. So a question would keep them down.
+    if session.request.command is Command.START and not isinstance(session.installed, KeepsDisks):
+        return False
+    return session.installed is not None and bool(persistence.aof or persistence.save) and not is_allowed
 
 
 def _is_unformed(session: Session) -> bool:

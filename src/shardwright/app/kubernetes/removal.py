@@ -5,6 +5,8 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass, field
 
+from shardwright.adapters import run_metadata
+from shardwright.app.backup.known_places import note_deletion
 from shardwright.app.job import Job, PlatformStep
 from shardwright.app.kubernetes.retired_files import retire_files
 from shardwright.app.last_copies import hazards_of_stopping, refuse_hidden_keys, unsaved_keys
@@ -84,6 +86,10 @@ class PodRemoval(Job[DeleteObject]):
         notes = self.session.notes
         notes += [text for _, text in self.platform.changes()] or ["There was nothing to remove."]
         notes += self._reconciler_notes
+        if self._with_data:
+            note_deletion(
+                self.session.environment, self.session.request.reports, run_metadata.started(run_metadata.now())
+            )
         if pods_of(self.platform.spec).empty_dir:
             notes.append("The pods had no volume claims, so no data stays.")
         elif self._with_data:
