@@ -37,5 +37,6 @@ def certificates_by_step() -> dict[str, Certificates]:
                 Path(directory, "ca.crt").rename(Path(directory, "previous.crt"))
             for file in Path(directory).glob(pattern):
                 file.unlink()
-            steps[step] = certificates_of(spec)
+            # Like a user's own files: servers must get exactly these, also after a revert, and no run writes beside them.
+            steps[step] = replace(certificates_of(spec), keepable={}, ca_key="")
     return steps
