@@ -11,6 +11,7 @@ import redis
 from tests.integration.clients.shrinking import KEYS, ask, assert_keys, deploy, kill, run, write_keys, write_spec
 from tests.kit.engines.releases import release_or_skip
 from tests.kit.failures.bad_disks import damage, kill_all
+from tests.kit.hints.advice import advised
 from tests.kit.projects.ansible_runs import Played
 from tests.kit.projects.environments import NEXT, SHARDWRIGHT, logs_in
 from tests.kit.projects.local_cluster import claimed
@@ -233,13 +234,13 @@ def test_a_running_spare_that_clients_have_used_stops_only_with_consent(local, b
     write_keys(local)
     nodes = ask(local.ports[0], "CLUSTER NODES")
     used, unused = (port for port in local.ports if not nodes[f"127.0.0.1:{port}"]["slots"])
-    assert "spare-in-cluster" in run(local, "verify").out
+    _, *hinted = advised("spare-in-cluster", run(local, "verify").out, "shardwright deploy").split()
     with pytest.raises(redis.exceptions.MovedError):
         ask(used, "GET", KEYS[0])
 
     write_spec(local, 3, 0, more="settings: {hz: 20}", binary=binary)
-    for verb in ("plan", "deploy", "deploy"):
-        result = local.shardwright(verb, ".")
+    for words in (("plan", "."), hinted, hinted):
+        result = local.shardwright(*words)
         assert result.code == 4, result
         assert f"disconnects-clients: the spare here:{used} (127.0.0.1:{used})" in result.out + result.err
     assert not listens(unused)
