@@ -191,21 +191,22 @@ def test_after_a_removal_the_server_starts_from_the_files_that_it_wrote_last(mad
     def write(persistence: str) -> None:
         pods.write(STANDALONE, ('{aof: false, save: ["3600 1"]}', persistence))
 
-    def remove() -> None:
-        code, output = pods.run("remove", "--allow", "stops-servers,restart-loses-keys")
+    def run(verb: str) -> None:
+        code, output = pods.run(verb, "--allow", "stops-servers,restart-loses-keys")
         assert code == 0, output
 
     write("{aof: true, save: []}")
     made.deploy()
     made.at("cache").set("greeting", "hello")
-    remove()
+    run("remove")
     write(nothing)
     code, output = pods.run("deploy")
     assert (code, "shortens-durability" in output) == (4, True), output
     made.deploy("--allow", "shortens-durability")
     assert made.at("cache").delete("greeting") == 1
 
-    remove()
+    run("stop")  # a cache that runs is removed only with its volumes
+    run("remove")
     write("{aof: true}")
     made.deploy()
     assert made.at("cache").dbsize() == 0

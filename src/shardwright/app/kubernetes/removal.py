@@ -8,7 +8,6 @@ from dataclasses import dataclass, field
 from shardwright.adapters import run_metadata
 from shardwright.app.backup.known_places import note_deletion
 from shardwright.app.job import Job, PlatformStep
-from shardwright.app.kubernetes.retired_files import retire_files
 from shardwright.app.last_copies import hazards_of_stopping, refuse_hidden_keys, unsaved_keys
 from shardwright.app.session import Session
 from shardwright.errors import PlanError
@@ -67,7 +66,6 @@ class PodRemoval(Job[DeleteObject]):
         if not self._with_data:  # without their StatefulSet, Argo CD spares only claims that are protected
             protect_objects(api, cluster, "PersistentVolumeClaim")
             note_eviction_limit(api, platform.spec)
-            retire_files(self.session, platform)
         for kind, name in self._objects():
             platform.writer.delete(kind, name)
         # A claim stays until its pod has ended. Until then, a deploy would take it for data.

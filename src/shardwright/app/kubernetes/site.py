@@ -70,6 +70,7 @@ from shardwright.platforms.kubernetes.pod_resources import require_room
 from shardwright.platforms.kubernetes.pods import PodState
 from shardwright.platforms.kubernetes.volumes import has_new_volume, pods_with_data
 from shardwright.ports import Supervisor
+from shardwright.server.appendonly import saves_nothing
 from shardwright.server.load import ServerLoad
 from shardwright.server.replies import number, parse_fields, text_of
 from shardwright.server.users import UserLines
@@ -372,7 +373,10 @@ class PodSite(AssignsVolumes, ExposesServers, Heals):
     def finish(self, proof: RunResult) -> None:
         """See `Site.finish`."""
         self._deploy.finish(proof.report)
-        if self._deploy.rollout.blueprint.appendonly == "yes":  # the run has turned it off
+        rollout, persistence = self._deploy.rollout, self.platform.spec.persistence
+        before = rollout.snapshot.configuration  # empty after a removal
+        has_saved = rollout.blueprint.appendonly == "yes" or (bool(before) and not saves_nothing(before))
+        if has_saved and not (persistence.aof or persistence.save):
             from shardwright.app.kubernetes.retired_files import retire_files  # most runs don't need its imports
 
             retire_files(self.session, self.platform)
