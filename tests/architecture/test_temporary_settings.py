@@ -34,6 +34,8 @@ PAUSERS = {
 """Their pauses end by themselves."""
 USER_CHANGERS = {"server/logins.py", "server/users.py", "server/greeting_ban.py", "members/security/behind.py"}
 """`verify` compares what they set."""
+ALIAS_GIVER = "modes/sentinel/sentinel_users.py"
+"""It adds only other names for commands that a user has, and they are meant to stay."""
 
 
 @cache
@@ -53,7 +55,7 @@ def calls() -> list[tuple[str, str, ast.Call]]:
     [
         ({"config_set", "config_set_all", "set_option"}, set(SETTERS)),
         ({"hold_writes"}, PAUSERS),
-        ({"acl_set_user"}, USER_CHANGERS),
+        ({"acl_set_user"}, {*USER_CHANGERS, ALIAS_GIVER}),
     ],
     ids=["settings", "pauses", "users"],
 )
