@@ -90,6 +90,7 @@ class FakeSite(HostsInTurn):
     switches_together = HostSite.switches_together
     save_settings = HostSite.save_settings
     power = HostSite.power
+    data = HostSite.data
 
     def removal(self) -> HostRemoval:
         return HostRemoval(self, left_out="")

@@ -15,7 +15,6 @@ from tests.kit.fake_runs.sentinels.site import SentinelSession, SentinelSite
 from tests.kit.fake_runs.site import RESTART_SECONDS, FakeSession, FakeSite
 
 from shardwright.app.environment import Environment
-from shardwright.app.hosts.site import HostSite
 from shardwright.model.seat import Seat
 from shardwright.model.wire import ReplyError, Silence
 from shardwright.platforms.hosts.changes.pending_files import user_changes
@@ -125,8 +124,6 @@ class FakeSeedFiles:
 
 class RebuildSite(FakeSite):
     """Hosts that a rebuild can fill."""
-
-    data = HostSite.data
 
     def use(self, environment: Environment) -> None:
         environment, inspections = _RENDERED.setdefault(environment.spec, environment), self.included
