@@ -29,6 +29,7 @@ from shardwright.server.pending_settings import FileChange
 from shardwright.server.temporary_settings import STOPPING
 
 BY_KEY, FIRST = "more shards, by key", "first deploy, Redis"
+UNTIL_THE_NEXT_RUN = ("while a primary is down", "after the crash")
 
 
 @pytest.fixture(autouse=True)
@@ -43,6 +44,10 @@ def unexcused(case: Case) -> dict[str, str]:
     """The flaws of a case, without those of the windows in docs/recover/guard-limits.md."""
     trial = trial_of(case)
     flaws = trial.play()
+    is_leak = case.edit.endswith("leaked password")
+    if is_leak and case.crash is not Crash.NONE and case.last < last_effect(case.edit, "write files"):
+        # The crashed server is locked out. Replicas may have been so, too, and lack the last writes.
+        return {rule: evidence for rule, evidence in flaws.items() if not rule.endswith(UNTIL_THE_NEXT_RUN)}
     if isinstance(trial, SentinelTrial):
         if case.way is not Way.INTERRUPT and trial.has_lone_sentinel and trial.edit.bare:
             return {rule: evidence for rule, evidence in flaws.items() if "before the crash" in rule}
@@ -105,6 +110,24 @@ def test_a_killed_move_leaves_fewer_slots_open_if_they_hold_more_keys(monkeypatc
 def test_a_cluster_that_apply_forms_can_always_elect() -> None:
     edit = "formed by apply"
     assert trial_of(Case(edit, last_effect(edit, "CLUSTER MEET"), Way.KILL, Crash.LASTING)).play() == {}
+
+
+@pytest.mark.parametrize("edit", ["leaked password", "Sentinels: leaked password"])
+def test_an_interrupt_waits_until_replicas_have_the_password_that_replaces_a_leaked_one(edit: str) -> None:
+    trial = trial_of(Case(edit, 1, Way.INTERRUPT, Crash.NONE))
+    assert trial.run_first() == "ended"
+    trial.clock.sleep(5)
+    assert trial.unlinked() == []
+    assert "CONFIG SET" in [effect.name for effect in trial.effects.log]
+
+
+def test_sentinels_that_were_locked_out_keep_their_primary() -> None:
+    edit = "Sentinels: leaked password"
+    trial = trial_of(Case(edit, last_effect(edit, "CONFIG SET"), Way.KILL, Crash.NONE))
+    trial.edit, primary = replace(trial.edit, aftermath=60), trial.victim()
+    assert trial.play() == {}
+    trial.clock.sleep(60)
+    assert trial.victim() is primary
 
 
 def test_a_reverted_change_of_password_is_proved() -> None:
@@ -179,7 +202,7 @@ def test_it_notices_a_setting_that_a_proved_run_leaves(monkeypatch) -> None:
 
 
 def test_it_notices_a_password_that_is_used_before_the_files_accept_it(monkeypatch) -> None:
-    edit = "leaked password"
+    edit = "users of the members"
     case = Case(edit, last_effect(edit, "accept logins") + 6, Way.KILL, Crash.BRIEF)
     assert unexcused(case) == {}
     monkeypatch.setattr("tests.kit.fake_runs.site.with_users", lambda text, _lines: text)

@@ -1,6 +1,6 @@
 """Passwords of fake clusters are changed, with the deployer killed at every effect, and judged from the servers' memories.
 
-A watcher holds at every moment that each server can log in at each, and that clients with either password are let in.
+In a planned change, a watcher holds at every moment that each server can log in at each, and that clients are let in.
 """
 
 from __future__ import annotations
@@ -137,7 +137,6 @@ def test_both_passwords_work_until_the_old_one_is_retired(product: str) -> None:
 
 def test_a_password_can_be_replaced_in_one_run() -> None:
     cluster = formed()
-    breaches = watch(cluster)
     proof, transport = run(cluster, AFTER)
     assert codes(proof) == {"password-retired": "ok"}
     assert held(cluster) == ROTATED
@@ -145,16 +144,30 @@ def test_a_password_can_be_replaced_in_one_run() -> None:
     words = " ".join(str(step) for phase in proof.outcome.phases for step in phase.steps)
     assert "refuse the old password" in words
     assert OLD not in words
-    assert transport.effects == 18
-    assert breaches == []
+    assert transport.effects == 24
+
+
+def readers_of_new_password(cluster: FakeCluster) -> list[str]:
+    """Notes each server that has the new password while a session may still be open that logged in with the old one."""
+    exposed: list[str] = []
+    boots = [server.boot for server in cluster.servers]
+
+    def look() -> None:
+        for server, boot in zip(cluster.servers, boots, strict=True):
+            is_closed = server.boot != boot or "default" in server.kills
+            if NEW in server.settings.values() and (digest(OLD) in server.passwords or not is_closed):
+                exposed.append(str(server.seat))
+
+    cluster.clock.every(0.001, look)
+    return exposed
 
 
 @pytest.mark.parametrize("mode", BROKEN_CONNECTIONS)
-@pytest.mark.parametrize("number", range(1, 19))
+@pytest.mark.parametrize("number", range(1, 25))
 @pytest.mark.sampled(14)
 def test_cut_off_in_every_effect_a_plain_run_ends_it(number: int, mode: str) -> None:
     cluster = formed("redis" if number % 2 else "valkey")
-    breaches = watch(cluster)
+    exposed = readers_of_new_password(cluster)
     with suppress(Killed, ShardwrightError):
         run(cluster, AFTER, Fault(number, mode))
     write_files(cluster)
@@ -166,8 +179,32 @@ def test_cut_off_in_every_effect_a_plain_run_ends_it(number: int, mode: str) -> 
     assert held(cluster) == ROTATED
     assert judge(cluster_topology(cluster), cluster) == []
     assert run(cluster, AFTER)[1].effects == 0
-    late = [b for b in breaches if str(victim.seat) not in b]
-    assert late == []
+    assert exposed == []
+
+
+def test_a_server_that_misses_the_swap_leaves_the_other_shards_their_replicas() -> None:
+    cluster = formed()
+    with pytest.raises(ApplyError, match="replace the retired password") as caught:
+        run(cluster, AFTER, Fault(1, "request"))
+    assert "locked out" in caught.value.hint
+    assert sorted(server.settings["masterauth"] for server in cluster.servers) == [*[NEW] * 5, OLD]
+
+
+def test_a_password_leaks_while_the_reconciler_keeps_an_older_one_valid() -> None:
+    cluster = formed()
+    run(cluster, BOTH)
+    proof, _ = run(cluster, Security(Secret(THIRD), retired=Secret(NEW), also_valid=(Secret(OLD),)))
+    assert errors(proof) == []
+    assert [server.kills for server in cluster.servers] == [{"default": 1}] * 6
+    assert all(set(server.passwords) == {digest(OLD), digest(THIRD)} for server in cluster.servers)
+
+
+def test_a_planned_change_that_follows_another_closes_no_session() -> None:
+    cluster = formed()
+    run(cluster, BOTH)
+    proof, _ = run(cluster, Security(Secret(THIRD), previous=Secret(NEW), retired=Secret(OLD)))
+    assert errors(proof) == []
+    assert [server.kills for server in cluster.servers] == [{}] * 6
 
 
 @pytest.mark.parametrize("number", range(0, 19))
@@ -289,8 +326,8 @@ def test_the_preview_lists_the_steps_and_changes_nothing() -> None:
     assert isinstance(used.transport, FakeTransport)
     assert used.transport.effects == 0
     assert [phase.name for phase in made.phases] == [
-        "accept the new password",
-        "replicate with the password",
+        "replace the retired password on servers",
+        "let servers log in with the new password",
         "refuse the old password",
     ]
     proof, _ = run(cluster, AFTER)
@@ -327,12 +364,22 @@ def test_a_plan_that_was_read_before_refuses_no_password_that_it_does_not_name()
 
 def test_where_files_of_some_hosts_stay_the_old_password_does_too() -> None:
     cluster = formed()
+    run(cluster, BOTH)
     used = context(cluster, AFTER)
     assert used.rotation is not None
     used.rotation.retires = used.rotation.writes_files = False
     proof = form_and_verify(cluster_topology(cluster), used, canary=False)
-    assert codes(proof) == {"password-retired": "error", "password-files": "warning"}
+    assert codes(proof) == {"password-retired": "error"}
     assert all({digest(OLD), digest(NEW)} == set(s.passwords) for s in cluster.servers)
+
+
+def test_a_run_on_some_hosts_shows_no_server_the_replacement_of_a_leaked_password() -> None:
+    cluster = formed()
+    used = context(cluster, AFTER)
+    used.rotation.retires = used.rotation.writes_files = False
+    with pytest.raises(PlanError, match="host-left-out"):
+        form_and_verify(cluster_topology(cluster), used, canary=False)
+    assert held(cluster) == {((digest(OLD),), OLD, OLD, "")}
 
 
 def test_a_run_that_has_lost_its_lock_changes_no_password() -> None:

@@ -191,7 +191,7 @@ def rows():
 def test_an_edit_is_finished(mode, name, situation):
     edit = edit_of(name, mode)
     deployment = deployed(mode, edit.first)
-    judging_each_moment(deployment)
+    judging_each_moment(deployment, has_leak=name == "leaked-password")
     situation(deployment, edit)
     check_repair(deployment, edit.fields)
     check_end(deployment, edit.fields)
@@ -209,7 +209,7 @@ def has_way_back(mode, name):
 def test_an_edit_is_taken_back_halfway(mode, name):
     edit = edit_of(name, mode)
     deployment = deployed(mode, edit.first)
-    judging_each_moment(deployment)
+    judging_each_moment(deployment, has_leak=name == "leaked-password")
     mixed_pods(deployment, edit)
     check_repair(deployment, edit.back)
     check_end(deployment, edit.back)

@@ -23,6 +23,7 @@ PROXY = EXPORTER | {"haproxy": {"image": "haproxy:1"}}
 OWN_USER = {"users": {"metrics": {"role": "exporter", "password": {"env": "NEXT"}}}}
 OPEN = {"security": {"password": None, "open": True}}
 FIRST_PASSWORD = {"security": {"password": {"env": "PASSWORD"}, "open": None}}
+RETIRED = {"security": {"password": {"env": "NEXT"}, "retired": {"env": "PASSWORD"}}}
 FOREIGN = {"metadata": {"name": "cache"}, "data": {"redis-password": b64encode(b"theirs").decode()}}
 
 
@@ -60,6 +61,19 @@ def test_a_new_password_for_clients_restarts_no_pod(mode):
     assert uids(deployment) == pods
     assert_settled(deployment, PASSWORD)
     assert deployment.run(Command.VERIFY, PASSWORD).report.healthy
+
+
+def test_a_leaked_password_closes_connections_and_restarts_no_pod():
+    deployment = deployed("cluster", EXPORTER)
+    password, pods = exporters_password(deployment), uids(deployment)
+    assert deployment.deploy(RETIRED).report.healthy
+    for pod in deployment.kubernetes.members:
+        server = deployment.kubernetes.server(pod)
+        assert "default" in server.kills
+        assert SIDECAR not in server.kills
+    assert exporters_password(deployment) == password
+    assert uids(deployment) == pods
+    assert_settled(deployment, RETIRED)
 
 
 def test_equal_files_give_different_passwords():

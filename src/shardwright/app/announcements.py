@@ -82,17 +82,17 @@ class Announcements:
         """Steps that clients can't notice cost no round trip, and a run without steps none of these imports."""
         from shardwright.members.clients.control.read_usage import read_usage
         from shardwright.members.clients.disruption import disruption_of
-        from shardwright.members.clients.warnings import client_warnings
+        from shardwright.members.clients.warnings import client_warnings, closed_connections
 
-        disruption = disruption_of(steps, servers)
+        disruption, closed = disruption_of(steps, servers), closed_connections(steps)
         if not disruption:
-            return []
+            return closed
         # Only the first look counts: a restart resets the statistics, and drives the clients away.
         if self._usages is None:
             is_preview = self.warn is None
             transport = _with_working_logins(servers, context) if is_preview else context.transport
             self._usages = read_usage(servers, transport)
-        return client_warnings(disruption, self._usages, sharded=sharded)
+        return [*closed, *client_warnings(disruption, self._usages, sharded=sharded)]
 
 
 def _with_working_logins(servers: Sequence[Seat], context: RunContext) -> Transport:

@@ -57,6 +57,8 @@ class AuthState:
         replica: whether the server is a replica.
         uses_previous: whether it logs in to its peers as the right user, with a previous password that stays valid.
         has_adopted_login: whether it is to replicate as `REPLICA`, but has another login that stays valid.
+        leaked: see `leaked_passwords.leaked_users`.
+        leaked_login: if it logs in to its peers with a leaked password, the user that has the replacement.
     """
 
     takes: frozenset[Credential]
@@ -71,6 +73,8 @@ class AuthState:
     replica: bool = False
     uses_previous: bool = field(default=False, compare=False)
     has_adopted_login: bool = field(default=False, compare=False)
+    leaked: frozenset[str] = frozenset()
+    leaked_login: str = ""
 
     @property
     def open(self) -> bool:

@@ -21,8 +21,10 @@ from shardwright.model.security_steps import (
     ChangeTls,
     LimitUsers,
     LoadCertificate,
+    RenewLogin,
     RetirePassword,
     SetUsers,
+    SwapPassword,
     UsePassword,
 )
 from shardwright.model.sentinel_steps import Detach, EndFailover, ForgetLost, Monitor, StopMonitoring, TellPassword
@@ -311,6 +313,8 @@ Step = (
     | AdmitPassword
     | UsePassword
     | RetirePassword
+    | SwapPassword
+    | RenewLogin
     | SetUsers
     | LimitUsers
     | LoadCertificate

@@ -69,6 +69,28 @@ class RetirePassword:
 
 
 @dataclass(frozen=True, slots=True)
+class SwapPassword:
+    """Give `users` on `node` the new password in place of the leaked one, and close their connections."""
+
+    node: Seat
+    users: tuple[str, ...]
+
+    def __str__(self) -> str:
+        return f"replace the retired password of {_users(self.users)} on {self.node}, and close their connections"
+
+
+@dataclass(frozen=True, slots=True)
+class RenewLogin:
+    """Make `node` log in to its peers with the password of `owner`, in place of the leaked one. Its user stays."""
+
+    node: Seat
+    owner: str
+
+    def __str__(self) -> str:
+        return f"log in with the new password on {self.node}"
+
+
+@dataclass(frozen=True, slots=True)
 class ChangeTls:
     """Change the ports that `node` listens on, or what it encrypts: `what` in words, `settings` as (name, value).
 

@@ -210,8 +210,8 @@ class Mode(Protocol):
     def member_lines(self, running: Collection[Users]) -> UserLines:
         """See `users.member_lines`."""
 
-    def admit_sentinels(self, context: RunContext) -> None:
-        """Do on running Sentinels what `Rotation.admit` has done on the servers, before files are written."""
+    def admit_passwords(self, context: RunContext, servers: Sequence[Seat]) -> None:
+        """Do `Rotation.admit` on these servers and on all running Sentinels, before files are written."""
 
     def deploy(
         self, context: RunContext, *, extra_findings: Iterable[Finding], saved_plan: SavedPlan | None

@@ -194,6 +194,8 @@ def _kind(step: Step) -> str:
         "AdmitPassword": "accept the new password",
         "UsePassword": "replicate with the password",
         "RetirePassword": "refuse the old password",
+        "SwapPassword": "replace the retired password, and close its connections",
+        "RenewLogin": "log in with the new password",
         "LoadCertificate": "load the new certificate",
         "Monitor": "watch the primary",
         "EndFailover": "end interrupted failovers",

@@ -32,6 +32,8 @@ KINDS: Mapping[type[plan.Step], str] = {
     security_steps.AdmitPassword: "AdmitPassword",
     security_steps.UsePassword: "UsePassword",
     security_steps.RetirePassword: "RetirePassword",
+    security_steps.SwapPassword: "SwapPassword",
+    security_steps.RenewLogin: "RenewLogin",
     security_steps.SetUsers: "SetUsers",
     security_steps.LimitUsers: "LimitUsers",
     security_steps.LoadCertificate: "LoadCertificate",

@@ -254,3 +254,8 @@ def config_set_all(settings: Iterable[tuple[str, str]]) -> Command:
 def acl_set_user(user: str, *rules: str | Secret) -> Command:
     """Change the rules of a user."""
     return ("ACL", "SETUSER", user, *rules)
+
+
+def close_sessions(user: str) -> Command:
+    """Close all connections of a user, except the one that sends this."""
+    return ("CLIENT", "KILL", "USER", user)

@@ -19,6 +19,7 @@ from shardwright.model.wire import Command, Reply, ReplyError
 from shardwright.server import users
 from shardwright.server.accounts import User, hash_of, hashes_of, users_of
 from shardwright.server.commands import acl_set_user, config_set
+from shardwright.server.leaked_passwords import leaked_users, login_owner, without_leak
 from shardwright.spec.model import Security, UserSpec
 
 ASKED: tuple[Command, ...] = (
@@ -45,14 +46,19 @@ def valid(security: Security) -> frozenset[Credential]:
     return frozenset(passwords(security)) - {Credential.RETIRED} if security.default.enabled else frozenset()
 
 
-def standing(replies: Sequence[Reply], security: Security) -> AuthState:
+def standing(replies: Sequence[Reply], security: Security, *, after_leak: bool = False) -> AuthState:
     """Return which passwords and users a server has, compared with `cluster.yml`, from its replies to `ASKED`.
+
+    With `after_leak`, the result is what it will have once its leaked passwords are replaced.
 
     Raises:
         ObservationError: ``passwords-not-told``: the server does not answer, or has no default user.
     """
-    found = accepted(listed_users(replies if len(replies) == len(ASKED) else ()), security)
+    listed = listed_users(replies if len(replies) == len(ASKED) else ())
     written, auth, user = (_value(reply) for reply in replies[1:4])
+    if after_leak:
+        listed, auth = without_leak(listed, user, auth, security)
+    found = accepted(listed, security)
     login = security.replication
     return replace(
         found,
@@ -62,6 +68,7 @@ def standing(replies: Sequence[Reply], security: Security) -> AuthState:
         replica=_is_replica(replies[4]),
         uses_previous=is_previous_login(security.member_user(Role.REPLICATION), user, auth),
         has_adopted_login=_is_adopted_login(security, user or DEFAULT, auth),
+        leaked_login=login_owner(user, auth, listed, security),
     )
 
 
@@ -103,6 +110,7 @@ def accepted(found: users.Users, security: Security) -> AuthState:
         to_limit=users.to_limit(found, security),
         unnamed_of=users.unnamed_passwords(found, security),
         with_roles=frozenset(name for name, user in found.items() if held_roles(user.rules)),
+        leaked=leaked_users(found, security),
     )
 
 

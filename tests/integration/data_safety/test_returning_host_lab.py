@@ -44,10 +44,10 @@ def test_a_password_leaks_while_a_host_is_down_for_days(lab, tmp_path, mode, rep
         assert "skips-down-members" in prints(on_page("A password has leaked", "deploy"), deployment)
         succeeds(on_page("A host is down for days", "--allow"), deployment)
         assert not any(accepts(place, PASSWORD) for place in (*living.places, *living.sentinels))
-        own = {"cache-1:6379": f"{absence.living[0].name}:6379"}
-        succeeds(on_page("A password has leaked", "CLIENT KILL", own), deployment)
         with pytest.raises(ConnectionError):
             old_client.call("PING")
+        own = {"cache-1:6379": f"{absence.living[0].name}:6379", "metrics": "default"}
+        succeeds(on_page("A password has leaked", "CLIENT KILL", own), deployment)
     absence.write()
 
     with absence.returned():

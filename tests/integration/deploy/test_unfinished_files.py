@@ -204,17 +204,34 @@ def restart_replica_and_await_link(edited, password):
 
 
 @pytest.mark.long
-def test_the_old_files_accept_a_password_that_replaces_a_leaked_one(edited):
+def test_the_old_files_accept_the_new_users_of_the_members(edited):
+    edited.begin(WITH_SENTINELS)
+    with_operator = document(WITH_SENTINELS, {"users": {"admin": {"role": "operator", "password": env("B")}}})
+    deploy_until(edited, with_operator, Deploy, "prepare")
+    port = restart_replica_and_await_link(edited, "A")
+    service(edited, "restart", port + 20_000)
+    for restarted in (port, port + 20_000):
+        with client(restarted, "B", "admin") as member:
+            assert member.ping()
+    edited.deploy(with_operator)
+
+
+@pytest.mark.long
+def test_members_that_return_with_a_leaked_password_lose_it_in_the_next_deploy(edited):
     edited.begin(WITH_SENTINELS)
     rotated = document(WITH_SENTINELS, {"security.password": env("B"), "security.retired": env("A")})
+    port = next(port for _, port in edited.addresses() if client(port).role()[0] == "slave")
     deploy_until(edited, rotated, Deploy, "prepare")
-    port = restart_replica_and_await_link(edited, "B")
-    service(edited, "restart", port + 20_000)
-    with client(port + 20_000, "B") as sentinel:
-        assert sentinel.ping()
-    edited.deploy(rotated)
-    assert [file for file in files(edited) if "\nuser " in file.read_text()] == []
     assert not answers(port)
+    for member in (port, port + 20_000):
+        service(edited, "restart", member)
+    assert answers(port)
+
+    edited.deploy(rotated)
+    assert not answers(port)
+    assert not answers(port + 20_000)
+    with client(port, "B") as replica:
+        assert replica.info("replication")["master_link_status"] == "up"
 
 
 @pytest.mark.long

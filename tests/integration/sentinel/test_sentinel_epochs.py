@@ -9,7 +9,7 @@ from dataclasses import replace
 import pytest
 from tests.kit.engines.releases import NAMES, newest_valkey, releases
 from tests.kit.failures.transports import Wrapping
-from tests.kit.loopback.sentinels import FAILOVER_LIMIT, machine_in
+from tests.kit.loopback.sentinels import FAILOVER_LIMIT, NEXT, machine_in
 from tests.kit.waiting import wait_for
 
 from shardwright.errors import ApplyError
@@ -205,5 +205,7 @@ def test_a_password_that_an_adopted_sentinel_cannot_save_stops_the_run(machine):
     with refusing_saves(machine, machine.ports[0]), pytest.raises(ApplyError, match="Failed to save") as caught:
         apply()
     assert "SENTINEL FLUSHCONFIG" in caught.value.hint
+    machine.password = NEXT
+    assert [machine.at(port).config_get("masterauth")["masterauth"] for port in machine.ports] == [NEXT] * 3
     machine.at(machine.ports[0] + 20_000).execute_command("SENTINEL", "FLUSHCONFIG")
     assert apply().report.healthy

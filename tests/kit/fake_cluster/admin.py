@@ -22,6 +22,7 @@ def auth(s: FakeServer, session: Session, argv: list[bytes]) -> Reply:
     if refused:
         return ReplyError(refused)
     session.user, session.logged_in = user.decode() or "default", True
+    session.kills_seen = s.kills.get(session.user, 0)
     return OK
 
 

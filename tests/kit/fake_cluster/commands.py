@@ -259,14 +259,16 @@ def _info(s: FakeServer, _session: Session, argv: list[bytes]) -> Reply:
     return reports.info(s, {w.decode("latin-1").lower() for w in argv[1:]}).encode()
 
 
-def _client(s: FakeServer, _session: Session, argv: list[bytes]) -> Reply:
-    """CLIENT PAUSE of writes, UNPAUSE, and LIST TYPE MASTER: the link to the primary, if it is up."""
+def _client(s: FakeServer, session: Session, argv: list[bytes]) -> Reply:
+    """CLIENT PAUSE of writes, UNPAUSE, KILL USER, and LIST TYPE MASTER: the link to the primary, if it is up."""
     if argv[1].upper() == b"PAUSE":
         s.paused_until = max(s.paused_until, s.clock.now() + int(argv[2]) / 1000)
         return OK
     if argv[1].upper() == b"UNPAUSE":
         s.paused_until = 0.0
         return OK
+    if [w.upper() for w in argv[1:3]] == [b"KILL", b"USER"]:
+        return _kill_user(s, session, argv[3].decode())
     if [w.upper() for w in argv[1:]] != [b"LIST", b"TYPE", b"MASTER"]:
         return SYNTAX
     link = s.copying.link
@@ -274,6 +276,16 @@ def _client(s: FakeServer, _session: Session, argv: list[bytes]) -> Reply:
         return b""
     age = int(s.clock.now() - link.began)
     return f"id=3 addr={s.peers[s.myself.primary_id or ''].at[0]} age={age} idle=0 flags=M db=0\n".encode()
+
+
+def _kill_user(s: FakeServer, session: Session, user: str) -> Reply:
+    """Close the connections of a user, but not this one. The reply counts only those of replicas."""
+    s.kills[user] = s.kills.get(user, 0) + 1
+    session.kills_seen = s.kills.get(session.user, 0)
+    feeds = [feed for feed in s.copying.feeds if (feed.replica.settings["masteruser"] or "default") == user]
+    for feed in feeds:
+        replication.close(feed)
+    return len(feeds)
 
 
 def _time(s: FakeServer, _session: Session, _argv: list[bytes]) -> Reply:

@@ -204,6 +204,7 @@ class FakeServer(DataFiles):
         self.tasks: list[Task] = []
         self.arriving = 0
         self.rewriting_until = self.paused_until = 0.0
+        self.kills: dict[str, int] = {}
 
     def start(self) -> None:
         """Start the process. It listens immediately."""

@@ -26,3 +26,5 @@ class Session:
     queued: list[list[bytes]] | None = None
     user: str = "default"
     encrypted: bool = False
+    kills_seen: int = 0
+    """How many times its user's connections were closed before it logged in. After one more, it is closed, too."""

@@ -146,7 +146,8 @@ class FakeTransport:
             self._sessions.pop(seat, None)
             return self._silence(seat, "refused", "nothing listens on that port")
         boot, session = self._sessions.get(seat, (0, Session()))
-        if boot != server.boot:
+        is_closed = session.logged_in and session.kills_seen != server.kills.get(session.user, 0)
+        if boot != server.boot or is_closed:
             session = self._connect(seat, server)
             if isinstance(session, Silence):
                 return session

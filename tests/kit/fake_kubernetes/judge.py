@@ -25,11 +25,15 @@ from shardwright.engines import Version, tables_in
 _UNITS = {"Mi": 2**20, "Gi": 2**30}
 
 
-def judging_each_moment(deployment: Deployment) -> None:
-    """From now on, fail at the first effect after which a pod could not run or restart."""
+def judging_each_moment(deployment: Deployment, *, has_leak: bool = False) -> None:
+    """From now on, fail at the first effect after which a pod could not run or restart.
+
+    Servers lose a leaked password before their files do: see the windows in docs/recover/guard-limits.md.
+    """
 
     def judge() -> None:
-        assert [*pod_faults(deployment.kubernetes)] == []
+        faults = pod_faults(deployment.kubernetes)
+        assert [fault for fault in faults if not (has_leak and " refuses the login of " in fault)] == []
 
     deployment.judge = judge
 

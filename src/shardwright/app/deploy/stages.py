@@ -370,9 +370,7 @@ class Deploy:
         with self.session.context() as context:
             assert context.rotation is not None
             context.rotation.before_use = cache(partial(self._accept_logins, context.rotation))
-            with context.recording_rotation():
-                context.rotation.admit(self.rewritten, self.session.progress, before_files=True)
-            self.session.mode.admit_sentinels(context)
+            self.session.mode.admit_passwords(context, self.rewritten)
             # Files that wait for a switch of the bus get the new login too late.
             if context.rotation.record.changed and self.session.site.switches_together():
                 context.rotation.before_use()

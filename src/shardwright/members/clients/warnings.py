@@ -6,13 +6,16 @@ A server can't tell whether an application has the cure already. So these are wa
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 
 from shardwright.members.clients.disruption import Disruption
 from shardwright.members.clients.libraries import KNOWN, WEAKNESSES, Event, library_of
 from shardwright.members.clients.usage import Driver, Usage
+from shardwright.model.auth_state import MEMBER_PREFIX
+from shardwright.model.plan import Step
 from shardwright.model.report import Finding, Severity
 from shardwright.model.seat import Seat
+from shardwright.model.security_steps import SwapPassword
 from shardwright.model.wording import count, listed
 
 SHOWN_SERVERS = 3
@@ -31,6 +34,20 @@ def client_warnings(disruption: Disruption, usages: Mapping[Seat, Usage], *, sha
         *_known_libraries(disruption, usages, sharded=sharded),
         *_unknown_libraries(disruption, usages, sharded=sharded),
     ]
+
+
+def closed_connections(steps: Iterable[Step]) -> list[Finding]:
+    """The warning about a leaked password. It holds for all clients, so no server is asked about them."""
+    users = {name for step in steps if isinstance(step, SwapPassword) for name in step.users}
+    if not users:
+        return []
+    names = sorted(name for name in users if not name.startswith(MEMBER_PREFIX)) or sorted(users)
+    message = (
+        f"the retired password ends before the servers learn the new one, and all connections of {', '.join(names)} "
+        "are closed. Writes fail until the clients, replicas and Sentinels that used it have logged in with the new one"
+    )
+    hint = "give the clients the new password. If the old one has not leaked, deploy it as previous first"
+    return [_warning("retired password", message, hint)]
 
 
 def _scripts(disruption: Disruption, usages: Mapping[Seat, Usage]) -> Iterator[Finding]:

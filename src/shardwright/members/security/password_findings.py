@@ -43,7 +43,7 @@ def standing_findings(standings: Mapping[Seat, AuthState], *, stale_files: bool 
             field = f"users.{user}.retired"
             hint = f"if one of them is an old password, write it as {field}, and deploy: the servers then refuse it"
             yield Finding("password-unnamed", Severity.WARNING, name, text, hint)
-        if unlike := sorted(standing.to_set | standing.to_limit):
+        if unlike := sorted(standing.to_set | standing.to_limit | standing.leaked):
             text = f"{name} differs from cluster.yml in the permissions or passwords of {', '.join(unlike)}"
             yield Finding("user-unlike", Severity.ERROR, name, text, "run a deploy: it sets them")
     if stale_files:

@@ -6,6 +6,8 @@ password. Then all of them replicate with it. Only when the cluster is healthy d
 A server without a password can't accept a second one: the first password that it gets closes it to all other logins.
 Until then, `AUTH PASSWORD` fails there, but `AUTH default ANYTHING` works. So its peers log in with a user name for a
 while. The server gets its password at the very end, and then the peers drop the user name.
+
+A leaked password is the exception: it ends first, and for a moment the servers can't log in to each other.
 """
 
 from __future__ import annotations
@@ -15,11 +17,34 @@ from collections.abc import Mapping
 from shardwright.model.auth_state import DEFAULT, AuthState, Credential, alone
 from shardwright.model.plan import Phase, Until
 from shardwright.model.seat import Seat
-from shardwright.model.security_steps import AdmitPassword, LimitUsers, RetirePassword, SetUsers, UsePassword
+from shardwright.model.security_steps import (
+    AdmitPassword,
+    LimitUsers,
+    RenewLogin,
+    RetirePassword,
+    SetUsers,
+    SwapPassword,
+    UsePassword,
+)
 
 LIMIT = 30.0
 
 Standings = Mapping[Seat, AuthState]
+
+
+def swap_phase(standings: Standings, members: str = "servers") -> Phase | None:
+    """Replace leaked passwords, and close the connections of their users. See `server.leaked_passwords`."""
+    steps = tuple(
+        SwapPassword(seat, tuple(sorted(one.leaked))) for seat, one in sorted(standings.items()) if one.leaked
+    )
+    return Phase(f"replace the retired password on {members}", steps, Until.LOGGED_IN, LIMIT) if steps else None
+
+
+def renew_phase(standings: Standings, members: str = "servers") -> Phase | None:
+    """Let members log in to each other again. They learn the new password here, so their own swap must be done."""
+    waiting = {seat: one.leaked_login for seat, one in standings.items() if one.leaked_login}
+    steps = tuple(RenewLogin(seat, owner) for seat, owner in sorted(waiting.items()))
+    return Phase(f"let {members} log in with the new password", steps, Until.LOGGED_IN, LIMIT) if steps else None
 
 
 def admit_phase(standings: Standings, valid: frozenset[Credential]) -> Phase | None:

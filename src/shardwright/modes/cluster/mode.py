@@ -150,8 +150,11 @@ class ClusterMode:
         """See `Mode.member_lines`."""
         return {SERVER: member_lines(self.spec.security, running)}
 
-    def admit_sentinels(self, context: RunContext) -> None:
-        """Does nothing: a cluster has none."""
+    def admit_passwords(self, context: RunContext, servers: Sequence[Seat]) -> None:
+        """See `Mode.admit_passwords`."""
+        assert context.rotation is not None
+        with context.recording_rotation():
+            context.rotation.admit(servers, context.progress, before_files=True)
 
     def deploy(
         self, context: RunContext, *, extra_findings: Iterable[Finding], saved_plan: SavedPlan | None

@@ -8,7 +8,7 @@ from shardwright.model.auth_state import DEFAULT
 from shardwright.model.login import Login
 from shardwright.model.plan import Configure, ForceFullResync, Promote, Replicate, Step
 from shardwright.model.seat import Seat
-from shardwright.model.security_steps import AdmitPassword, LimitUsers, RetirePassword, SetUsers
+from shardwright.model.security_steps import AdmitPassword, LimitUsers, RenewLogin, RetirePassword, SetUsers
 from shardwright.model.sentinel_steps import Detach, EndFailover, ForgetLost, Monitor, StopMonitoring, TellPassword
 from shardwright.model.wire import Command
 from shardwright.modes.sentinel.sentinel_users import alias_commands, sent_login, sentinel_security
@@ -20,11 +20,13 @@ from shardwright.server.commands import (
     RELEASE_WRITES,
     RESET_STATISTICS,
     REWRITE_CONFIGURATION,
+    close_sessions,
     config_set,
     config_set_all,
     hold_writes,
 )
 from shardwright.server.greeting_ban import lift_ban
+from shardwright.server.leaked_passwords import password_of
 from shardwright.server.logins import admit_commands
 from shardwright.server.temporary_settings import configure_commands
 from shardwright.spec.model import Security
@@ -144,6 +146,11 @@ def shorten_pause(milliseconds: int) -> tuple[Command, ...]:
     return ("MULTI",), RELEASE_WRITES, hold_writes(milliseconds), ("EXEC",)
 
 
+def renew_server_login(step: RenewLogin, name: str, security: Security) -> Command:
+    """The first part of this step: the password for the servers."""
+    return ("SENTINEL", "SET", name, "auth-pass", password_of(step.owner, security))
+
+
 def password_commands(step: Step, name: str, security: Security) -> tuple[Command, ...]:
     """The commands of a step that changes users and passwords of a Sentinel. `name` is the name of the primary.
 
@@ -156,7 +163,7 @@ def password_commands(step: Step, name: str, security: Security) -> tuple[Comman
             return admit_commands(security)
         case SetUsers(users=names):
             # Clients that came without a password must not get the new rights of `default`.
-            closing = (*admit_commands(security), ("CLIENT", "KILL", "USER", DEFAULT)) if DEFAULT in names else ()
+            closing = (*admit_commands(security), close_sessions(DEFAULT)) if DEFAULT in names else ()
             return *closing, *users.set_commands(sentinel_security(security), names), *alias_commands(security, names)
         case LimitUsers(users=names):
             return *users.limit_commands(sentinel_security(security), names), *alias_commands(security, names)
@@ -166,6 +173,9 @@ def password_commands(step: Step, name: str, security: Security) -> tuple[Comman
                 ("SENTINEL", "CONFIG", "SET", "sentinel-user", login.user),
                 ("SENTINEL", "CONFIG", "SET", "sentinel-pass", login.password),
             )
+        case RenewLogin(owner=owner):
+            for_peers = ("SENTINEL", "CONFIG", "SET", "sentinel-pass", password_of(owner, security))
+            return renew_server_login(step, name, security), for_peers
         case RetirePassword():
             return (users.retire_command(security.default),)
         case _:

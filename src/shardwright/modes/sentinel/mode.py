@@ -147,12 +147,17 @@ class SentinelMode:
         security = self.spec.security
         return {SERVER: member_lines(security, running), SENTINEL: sentinel_member_lines(security, running)}
 
-    def admit_sentinels(self, context: RunContext) -> None:
-        """See `Mode.admit_sentinels`."""
-        from shardwright.modes.sentinel.control.sentinel_passwords import admit
+    def admit_passwords(self, context: RunContext, servers: Sequence[Seat]) -> None:
+        """See `Mode.admit_passwords`."""
+        from shardwright.modes.sentinel.control.sentinel_passwords import admit, replace_leaked
 
-        if context.rotation is not None and context.security.closed:
-            admit(self._reached(context), context, context.rotation, before_files=True)
+        topology, rotation = self._reached(context), context.rotation
+        assert rotation is not None
+        replace_leaked(topology, context, rotation, servers)
+        with context.recording_rotation():
+            rotation.admit(servers, context.progress, before_files=True)
+        if context.security.closed:
+            admit(topology, context, rotation, before_files=True)
 
     def deploy(
         self, context: RunContext, *, extra_findings: Iterable[Finding], saved_plan: SavedPlan | None

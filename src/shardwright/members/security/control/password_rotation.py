@@ -1,7 +1,7 @@
 """Changes users and passwords of a running cluster without downtime.
 
 It adds the new passwords, makes the servers use them, and removes the old ones at the end. Only `Rotation` logs in with
-anything but `Security.login`.
+anything but `Security.login`. A leaked password is removed first: see `server.leaked_passwords`.
 
 Nothing is remembered between runs. Each run asks the servers which passwords they accept, so it continues where a
 killed run stopped. New logins prove each phase, because an open connection does not show which passwords a server
@@ -14,11 +14,13 @@ To prove that replicas can reconnect, no replication link is broken: that could 
 from __future__ import annotations
 
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
+from contextlib import closing, suppress
 from dataclasses import dataclass, field, replace
 from functools import partial
 
 from shardwright.engines.acl_roles import Role
 from shardwright.errors import ApplyError, ObservationError, PlanError
+from shardwright.interrupts import postponed
 from shardwright.members.applied_phases import PhaseRecord
 from shardwright.members.phase_frame import PhaseFrame
 from shardwright.members.replication.control.blocked_servers import refuse_blocked
@@ -27,8 +29,10 @@ from shardwright.members.security.password_phases import (
     admit_phase,
     can_use_later,
     limit_phase,
+    renew_phase,
     retire_phase,
     set_phases,
+    swap_phase,
     use_phase,
 )
 from shardwright.model.auth_state import DEFAULT, REPLICA, STAND_IN, AuthState, identity_in
@@ -40,10 +44,20 @@ from shardwright.model.option_words import ENVIRONMENT
 from shardwright.model.plan import Hazard, Phase, Step, steps_of
 from shardwright.model.progress import Progress, no_progress
 from shardwright.model.seat import Seat
-from shardwright.model.security_steps import AdmitPassword, LimitUsers, RetirePassword, SetUsers, UsePassword
+from shardwright.model.security_steps import (
+    AdmitPassword,
+    LimitUsers,
+    RenewLogin,
+    RetirePassword,
+    SetUsers,
+    SwapPassword,
+    UsePassword,
+)
 from shardwright.model.wire import Silence
 from shardwright.ports import Answer, Command, Reply, ReplyError, RequireLock, Transport, no_lock
+from shardwright.server.commands import config_set
 from shardwright.server.error_replies import lacks_right
+from shardwright.server.leaked_passwords import closed_commands, password_of, swap_commands
 from shardwright.server.logins import (
     ASKED,
     accepted,
@@ -67,6 +81,9 @@ TIMEOUT = 5.0
 """Time limit in seconds for one command to one server, including the connection."""
 _ABSENT = "refused"
 """The connection was refused, so no server runs there. It reads its file when it starts."""
+SWAP_LIMIT = 30.0
+"""For how many seconds a signal waits while members can't log in to each other."""
+UNLINKED = "replicas and Sentinels may be locked out now: fix what the server reports, and run the same command again"
 
 
 @dataclass(frozen=True, slots=True)
@@ -93,6 +110,11 @@ class Survey:
     def open(self) -> bool:
         """Whether a running server has no password yet."""
         return any(standing.open for standing in self.standings.values())
+
+    @property
+    def has_leak(self) -> bool:
+        """Whether anything is left to do about a leaked password."""
+        return any(standing.leaked or standing.leaked_login for standing in self.standings.values())
 
 
 @dataclass
@@ -201,10 +223,17 @@ class Rotation:
         if not self.security.has_logins:  # only disabled commands can differ
             limit = limit_phase(found.standings)
             return set_phases(found.standings), () if limit is None else (limit,)
-        wanted = valid(self.security)
-        before = (*set_phases(found.standings), admit_phase(found.standings, wanted), self._use(found.standings))
-        after = retire_phase(found.standings, wanted), limit_phase(found.standings)
+        wanted, later = valid(self.security), self.after_leak(found)
+        leak = swap_phase(found.standings), renew_phase(found.standings)
+        before = (*leak, *set_phases(later), admit_phase(later, wanted), self._use(later))
+        after = retire_phase(later, wanted), limit_phase(later)
         return tuple(p for p in before if p is not None), tuple(p for p in after if p is not None)
+
+    def after_leak(self, found: Survey) -> Mapping[Seat, AuthState]:
+        """What the servers will have after `replace_leaked`."""
+        if not found.has_leak:
+            return found.standings
+        return {seat: standing(replies, self.security, after_leak=True) for seat, replies in found.replies.items()}
 
     def _use(self, standings: Mapping[Seat, AuthState]) -> Phase | None:
         login = self.security.replication
@@ -221,7 +250,7 @@ class Rotation:
     def admit(self, seats: Iterable[Seat], progress: Progress = no_progress, *, before_files: bool = False) -> bool:
         """Add the users and passwords to all running servers, and make the servers replicate with them.
 
-        Removes nothing. With `before_files`, the servers keep their login if `can_use_later`.
+        Removes only leaked passwords. With `before_files`, the servers keep their login if `can_use_later`.
 
         Returns:
             Whether some servers are still open. They get their password at the end.
@@ -230,25 +259,13 @@ class Rotation:
             ObservationError: ``password-refused``, ``password-untold`` or ``nodes-silent``, before anything is changed.
             ApplyError: ``password-not-admitted``: some servers did not apply the change.
         """
-        everyone = tuple(seats)
-        found = self.survey(everyone)
+        found = self.admissible(seats)
         if not self.security.has_logins:  # `default` may still get disabled commands back
             self._set_users(found, progress)
             return False
-        if found.refusing:
-            raise refused(found.refusing, self.security)
-        self.refuse_strangers(found)
-        self.refuse_left_out(found)
-        if not any(self.forecast(found)[0]):
+        if not self.forecast(found)[0]:
             return found.open
-        if found.unheard:
-            refuse_blocked(self.main, everyone)
-            raise ObservationError(
-                "password-untold",
-                f"{_listed(found.unheard)} did not say which passwords they accept "
-                f"({found.silences[found.unheard[0]].detail})",
-                hint="start them, or stop them for good: with only the old password, a server can't replicate",
-            )
+        found = self.replace_leaked(found, progress)
         found = self._set_users(found, progress)
         found = self._carry_out(lambda s: admit_phase(s, valid(self.security)), found, progress)
         if self._use(found.standings) and not (before_files and can_use_later(found.standings)):
@@ -256,6 +273,42 @@ class Rotation:
             self.before_use()
             found = self._carry_out(self._use, found, progress)
         return found.open
+
+    def admissible(self, seats: Iterable[Seat]) -> Survey:
+        """Survey the servers, and raise the errors that `admit` raises before it changes anything."""
+        everyone = tuple(seats)
+        found = self.survey(everyone)
+        if not self.security.has_logins:
+            return found
+        if found.refusing:
+            raise refused(found.refusing, self.security)
+        self.refuse_strangers(found)
+        self.refuse_left_out(found)
+        if found.unheard and self.forecast(found)[0]:
+            refuse_blocked(self.main, everyone)
+            raise ObservationError(
+                "password-untold",
+                f"{_listed(found.unheard)} did not say which passwords they accept "
+                f"({found.silences[found.unheard[0]].detail})",
+                hint="start them, or stop them for good: with only the old password, a server can't replicate",
+            )
+        return found
+
+    def replace_leaked(self, found: Survey, progress: Progress = no_progress) -> Survey:
+        """End leaked passwords and their sessions on `admissible` servers, and let these log in to each other again."""
+        if not found.has_leak:
+            return found
+        if phase := swap_phase(found.standings):
+            self.announce(phase.steps)
+        with postponed(SWAP_LIMIT):
+            try:
+                found = self._carry_out(swap_phase, found, progress)
+            except ApplyError:
+                # One server must not leave all shards without replicas. Those that are done may learn the new password.
+                with suppress(ApplyError):
+                    self._carry_out(_renew_swapped, self.survey(found.standings, anew=True), progress)
+                raise
+            return self._carry_out(renew_phase, found, progress)
 
     def _set_users(self, found: Survey, progress: Progress) -> Survey:
         phases = set_phases(found.standings)
@@ -294,6 +347,13 @@ class Rotation:
         """
         if self.retires:
             return
+        if any(member.leaked for member in found.standings.values()):
+            text = (
+                "cluster.yml retires a password that the servers must lose before they learn the new one. The hosts "
+                "that this run leaves out would be locked out"
+            )
+            hint = f"run it again on all hosts, without --limit. If one is down, allow {HazardKind.SKIPS_DOWN_MEMBERS}"
+            raise PlanError("host-left-out", text, hint=hint)
         members = [listed_users(replies) for replies in found.replies.values()]
         if has_other_password(members, self.security):
             text = (
@@ -396,7 +456,8 @@ class Rotation:
             unmet = {step.node for step in left.steps} if left is not None else set()
             unmet |= {step.node for step in phase.steps if step.node not in after.standings}
             if unmet:
-                raise _not_admitted(unmet, f"refused a step: '{phase.name}' {refusals}".rstrip())
+                error = _not_admitted(unmet, f"refused a step: '{phase.name}' {refusals}".rstrip())
+                raise error.amended(hint=UNLINKED) if found.has_leak else error
         return after
 
     def _send(self, phase: Phase, found: Survey) -> str:
@@ -405,6 +466,8 @@ class Rotation:
         Returns the first error message, without passwords.
         """
         said = ""
+        if isinstance(phase.steps[0], SwapPassword):
+            return self.send_swaps(found)
         for login in dict.fromkeys(found.entered[step.node] for step in phase.steps):
             steps = [step for step in phase.steps if found.entered[step.node] == login]
             batches = {step.node: self._commands(step, found.standings[step.node]) for step in steps}
@@ -414,12 +477,32 @@ class Rotation:
                 said = said or f"({answer.reason})" if isinstance(answer, Silence) else said or " ".join(errors[:1])
         return said
 
+    def send_swaps(self, found: Survey, save: Sequence[Command] = ()) -> str:
+        """Send a `swap_phase` to servers or Sentinels, and then `save`. Returns the first error message.
+
+        The login may end with the swap, so both rounds use one connection.
+        """
+        leaked = {seat: member.leaked for seat, member in found.standings.items() if member.leaked}
+        answers: dict[Seat, Answer] = {}
+        for login in dict.fromkeys(found.entered[seat] for seat in leaked):
+            seats = [seat for seat in leaked if found.entered[seat] == login]
+            swaps = {seat: swap_commands(listed_users(found.replies[seat]), self.security) for seat in seats}
+            with closing(self.open_transport(login)) as transport:
+                answers |= transport.ask(swaps, timeout=TIMEOUT)
+                closed = [seat for seat in seats if not _first_error(answers[seat])]
+                answers |= transport.ask(
+                    {seat: (*closed_commands(leaked[seat]), *save) for seat in closed}, timeout=TIMEOUT
+                )
+        return next(filter(None, map(_first_error, answers.values())), "")
+
     def _commands(self, step: Step, now: AuthState) -> tuple[Command, ...]:
         match step:
             case AdmitPassword():
                 return admit_commands(self.security)
             case UsePassword(user=user):
                 return use_commands(self.security, user)
+            case RenewLogin(owner=owner):
+                return (config_set("masterauth", password_of(owner, self.security)),)
             case RetirePassword():
                 return retire_commands(self.security, now)
             case SetUsers(users=names):
@@ -484,6 +567,16 @@ def _may_not(answer: Answer) -> bool:
     """Whether the server rejected the command because the user lacks the right."""
     replies = [] if isinstance(answer, Silence) else answer
     return any(isinstance(reply, ReplyError) and lacks_right(reply.message) for reply in replies)
+
+
+def _first_error(answer: Answer) -> str:
+    if isinstance(answer, Silence):
+        return answer.detail
+    return next((reply.message for reply in answer if isinstance(reply, ReplyError)), "")
+
+
+def _renew_swapped(standings: Mapping[Seat, AuthState]) -> Phase | None:
+    return renew_phase({seat: server for seat, server in standings.items() if not server.leaked})
 
 
 def _again(phase: Phase, standings: Mapping[Seat, AuthState]) -> Phase | None:

@@ -180,6 +180,7 @@ def _admit(topology: Topology, context: RunContext) -> bool:
     logins = sentinel_passwords.forecast(topology, context)
     require_consent(Plan((), logins.hazards, ""), context.allowed)
     if context.rotation is not None and logins.before:
+        sentinel_passwords.replace_leaked(topology, context, context.rotation, topology.all_servers)
         for before_files in (True, False):  # the order of the plan, also in a run that writes no files
             with context.recording_rotation():
                 context.rotation.admit(topology.all_servers, context.progress, before_files=before_files)

@@ -11,26 +11,45 @@ from dataclasses import dataclass, replace
 
 from shardwright.engines.acl_roles import Role
 from shardwright.errors import ApplyError
+from shardwright.interrupts import postponed
 from shardwright.members.run_context import RunContext
-from shardwright.members.security.control.password_rotation import Rotation, Survey, refused
+from shardwright.members.security.control.password_rotation import (
+    SWAP_LIMIT,
+    TIMEOUT,
+    UNLINKED,
+    Rotation,
+    Survey,
+    refused,
+)
 from shardwright.members.security.control.save_users import save_users
-from shardwright.members.security.password_phases import can_use_later
+from shardwright.members.security.password_phases import can_use_later, renew_phase, swap_phase
 from shardwright.model.auth_state import DEFAULT, OPERATOR, STAND_IN, AuthState, Credential
 from shardwright.model.hazard_kind import HazardKind
 from shardwright.model.plan import Hazard, Phase, Until, steps_of
 from shardwright.model.seat import Seat
-from shardwright.model.security_steps import AdmitPassword, LimitUsers, RetirePassword, SetUsers, UsePassword
+from shardwright.model.security_steps import (
+    AdmitPassword,
+    LimitUsers,
+    RenewLogin,
+    RetirePassword,
+    SetUsers,
+    SwapPassword,
+    UsePassword,
+)
 from shardwright.model.sentinel_steps import TellPassword
 from shardwright.model.wire import Reply, ReplyError, Silence, refusal_of
-from shardwright.modes.sentinel.commands import PASSWORDS_ASKED, SAVE_SENTINEL, password_commands
+from shardwright.modes.sentinel.commands import PASSWORDS_ASKED, SAVE_SENTINEL, password_commands, renew_server_login
 from shardwright.modes.sentinel.control.open_sentinels import still_closed
 from shardwright.modes.sentinel.sentinel_users import sent_login, sentinel_login, sentinel_standing
 from shardwright.modes.sentinel.topology import Topology
+from shardwright.server.leaked_passwords import login_owner, without_leak
 from shardwright.server.logins import is_previous_login, listed_users, role_resets, valid
 from shardwright.server.replies import parse_settings
 from shardwright.spec.model import Security
+from shardwright.waiting import Wait
 
 LIMIT = 10.0
+_MEMBERS = "Sentinels"
 _CLOSING = (
     "the Sentinels need no password now; clients that send it only to servers would no longer find the primary. "
     "To keep them, write  sentinel: {open: true}"
@@ -57,15 +76,27 @@ def read_sentinels(seats: Iterable[Seat], rotation: Rotation) -> Survey:
     return rotation.survey(seats, anew=True, questions=PASSWORDS_ASKED, read=_standing)
 
 
-def _standing(replies: Sequence[Reply], security: Security) -> AuthState:
+def _standing(replies: Sequence[Reply], security: Security, *, after_leak: bool = False) -> AuthState:
     member = security.member_user(Role.SENTINEL)
     login = sent_login(security)
     assert login is not None
-    found = sentinel_standing(listed_users(replies), security)
-    used = parse_settings(replies[1])
-    uses = (used.get("sentinel-user", ""), used.get("sentinel-pass")) == (login.user, login.password.reveal())
-    uses_previous = is_previous_login(member, used.get("sentinel-user", ""), used.get("sentinel-pass", ""))
-    return replace(found, replicates=uses, uses_previous=uses_previous)
+    users, used = listed_users(replies), parse_settings(replies[1])
+    name, password = used.get("sentinel-user", ""), used.get("sentinel-pass", "")
+    if after_leak:
+        users, password = without_leak(users, name, password, security)
+    return replace(
+        sentinel_standing(users, security),
+        replicates=(name, password) == (login.user, login.password.reveal()),
+        uses_previous=is_previous_login(member, name, password),
+        leaked_login=login_owner(name, password, users, security),
+    )
+
+
+def _after_leak(found: Survey, security: Security) -> Mapping[Seat, AuthState]:
+    """What the Sentinels will have after `replace_leaked`."""
+    if not found.has_leak:
+        return found.standings
+    return {seat: _standing(replies, security, after_leak=True) for seat, replies in found.replies.items()}
 
 
 def admitting_phases(
@@ -75,6 +106,7 @@ def admitting_phases(
 
     For `before_files`, see `Rotation.admit`.
     """
+    yield from filter(None, (swap_phase(found, _MEMBERS), renew_phase(found, _MEMBERS)))
     if setting := tuple(SetUsers(seat, tuple(sorted(one.to_set))) for seat, one in found.items() if one.to_set):
         yield Phase("set the users of Sentinels", setting, Until.LOGGED_IN, LIMIT)
     lacking = tuple(
@@ -134,11 +166,16 @@ def forecast(topology: Topology, context: RunContext) -> Forecast:
         raise refused(servers.refusing, rotation.security)
     sentinels = survey(topology, rotation)
     of_servers, after = rotation.forecast(servers)
+    leak = [phase for phase in of_servers if isinstance(phase.steps[0], SwapPassword | RenewLogin)]
+    first = [
+        *filter(None, (swap_phase(sentinels.standings, _MEMBERS), *leak, renew_phase(sentinels.standings, _MEMBERS)))
+    ]
+    later = _after_leak(sentinels, rotation.security)
     # What can wait for the files comes last.
-    waiting = [phase for phase in of_servers if _is_use(phase) and can_use_later(servers.standings)]
-    first = [phase for phase in of_servers if phase not in waiting]
-    first += admitting_phases(sentinels.standings, rotation, before_files=True)
-    waiting += [phase for phase in admitting_phases(sentinels.standings, rotation) if phase not in first]
+    waiting = [phase for phase in of_servers if _is_use(phase) and can_use_later(rotation.after_leak(servers))]
+    first += [phase for phase in of_servers if phase not in (*leak, *waiting)]
+    first += admitting_phases(later, rotation, before_files=True)
+    waiting += [phase for phase in admitting_phases(later, rotation) if phase not in first]
     transport = rotation.transport_with_working_logins(
         replace(servers, entered={**servers.entered, **sentinels.entered})
     )
@@ -150,13 +187,44 @@ def forecast(topology: Topology, context: RunContext) -> Forecast:
     return Forecast(
         replace(context, transport=transport, closing=servers.open),
         (*first, *waiting),
-        (*retiring_phases(sentinels.standings, rotation), *after),
+        (*retiring_phases(later, rotation), *after),
         tuple(hazards),
     )
 
 
 def _is_use(phase: Phase) -> bool:
     return any(isinstance(step, UsePassword) for step in phase.steps)
+
+
+def replace_leaked(topology: Topology, context: RunContext, rotation: Rotation, servers: Sequence[Seat]) -> None:
+    """Do `Rotation.replace_leaked` on these servers, and on the Sentinels. For errors, see `Rotation.admit`.
+
+    The Sentinels lose the password first, and learn the new one last. In between, they can't log in to each other, so they
+    can't agree to fail over from a primary that refuses them.
+    """
+    if not any(user.retired for user in (rotation.security.default, *rotation.security.others)):
+        return
+    on_servers, found = rotation.admissible(servers), survey(topology, rotation)
+    rotation.refuse_left_out(found)
+    if not on_servers.has_leak and not found.has_leak:
+        return
+    unsaved = None
+    with postponed(SWAP_LIMIT):
+        if phase := swap_phase(found.standings, _MEMBERS):
+            context.announce(phase.steps)
+            try:
+                _carry_out(phase, found, topology, context, rotation)
+            except ApplyError as error:
+                if error.code != "step-refused":
+                    raise
+                unsaved = error  # to stop here would leave the Sentinels locked out
+            found = survey(topology, rotation)
+        with context.recording_rotation():
+            rotation.replace_leaked(on_servers, context.progress)
+        if phase := renew_phase(found.standings, _MEMBERS):
+            _carry_out(phase, found, topology, context, rotation)
+    if unsaved is not None:
+        raise unsaved
 
 
 def admit(topology: Topology, context: RunContext, rotation: Rotation, *, before_files: bool) -> None:
@@ -198,13 +266,18 @@ def retire(topology: Topology, context: RunContext, rotation: Rotation) -> None:
 def _carry_out(phase: Phase, found: Survey, topology: Topology, context: RunContext, rotation: Rotation) -> None:
     """Send each step with a login that its Sentinel accepts, and check that it took effect."""
     with context.frame.running(phase):
+        if renewals := [step for step in phase.steps if isinstance(step, RenewLogin)]:
+            _renew_server_logins(renewals, found, topology, context, rotation)
         refusal, unsaved = _send(phase, found, topology, rotation)
         after = survey(topology, rotation).standings
         left = [*steps_of([*admitting_phases(after, rotation), *retiring_phases(after, rotation)])]
+        # A swap that has worked for only some users leaves a step with other users.
+        leaking = {seat for seat, one in after.items() if one.leaked}
+        left += [step for step in phase.steps if isinstance(step, SwapPassword) and step.node in leaking]
         if unmet := [step for step in phase.steps if step in left or step.node not in after]:
             names = ", ".join(str(step.node) for step in unmet)
             cause = f": {refusal}" if refusal else ""
-            hint = "look at their logs; then run the same command again: it continues"
+            hint = UNLINKED if found.has_leak else "look at their logs; then run the same command again: it continues"
             raise ApplyError("password-not-admitted", f"'{phase.name}' had no effect on {names}{cause}", hint=hint)
         # An adopted Sentinel has no other file than the one that it writes itself.
         if unsaved and not rotation.writes_files:
@@ -213,8 +286,38 @@ def _carry_out(phase: Phase, found: Survey, topology: Topology, context: RunCont
             raise ApplyError("step-refused", text, hint=hint)
 
 
+def _renew_server_logins(
+    steps: Sequence[RenewLogin], found: Survey, topology: Topology, context: RunContext, rotation: Rotation
+) -> None:
+    """Let the Sentinels reach the servers again, before they can reach each other.
+
+    One that was locked out for `down_after` takes the primary for down. Together, they would replace it while it takes
+    writes. So would one that is being elected, as soon as it reaches a replica.
+    """
+    name, transport = topology.primary_name, rotation.transport_with_working_logins(found)
+    renewals = {step.node: (renew_server_login(step, name, rotation.security),) for step in steps}
+
+    def flagging(flag: str) -> str:
+        answers = transport.ask(dict.fromkeys(renewals, (("SENTINEL", "MASTER", name),)), timeout=TIMEOUT)
+        views = {seat: parse_settings(one[0]) for seat, one in answers.items() if not isinstance(one, Silence)}
+        return ", ".join(str(seat) for seat, view in views.items() if flag in view.get("flags", "").split(","))
+
+    def await_end(flag: str, goal: str) -> None:
+        # The failover of a primary that is down must not wait. After the limit, the Sentinels decide.
+        if flagging(flag) and not all(one.replica for one in rotation.survey(topology.all_servers).standings.values()):
+            wait = Wait(context.clock, LIMIT, progress=context.progress, phase="passwords")
+            wait.still_missing(lambda: flagging(flag), lambda names: f"{names} to {goal}")
+
+    await_end("failover_in_progress", "end an election")
+    transport.ask(renewals, timeout=TIMEOUT)  # the step repeats this command, and reports its failure
+    await_end("s_down", "reach the primary")
+
+
 def _send(phase: Phase, found: Survey, topology: Topology, rotation: Rotation) -> tuple[str, list[str]]:
     """Returns the error message of the last Sentinel that refused its step, and those of all that could not save it."""
+    if isinstance(phase.steps[0], SwapPassword):
+        refusal = rotation.send_swaps(found, save=(SAVE_SENTINEL,))
+        return refusal, [refusal] if refusal else []
     refusal = ""
     unsaved = []
     for step in phase.steps:
