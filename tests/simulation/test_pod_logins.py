@@ -105,6 +105,35 @@ def test_a_seal_that_does_not_open_changes_no_password(deleted):
     assert accepts(secret(deployment, "cache")["server.conf"], SIDECAR, password)
 
 
+@pytest.mark.parametrize("is_planned", [True, False], ids=["planned", "leaked"])
+@pytest.mark.parametrize(
+    "deleted",
+    [pytest.param((), marks=LONG), ("cache-sidecars",), pytest.param(("cache-sidecars", "cache"), marks=LONG)],
+    ids=["none", "own", "both"],
+)
+def test_the_sidecars_keep_their_password_when_another_one_is_retired(is_planned, deleted):
+    deployment = deployed("standalone", EXPORTER)
+    password = exporters_password(deployment)
+    server = deployment.kubernetes.server(*deployment.kubernetes.members)
+    for edit in [PASSWORD] * is_planned + [RETIRED, {"security": {"password": {"env": "NEXT"}}}]:
+        for name in deleted:
+            deployment.api.remove("Secret", name)
+        assert deployment.deploy(edit, allow=RESTARTS).report.healthy
+        assert exporters_password(deployment) == password
+        assert server.users[SIDECAR].accepts(password)
+
+
+def test_a_user_that_comes_and_is_switched_off_gives_the_sidecars_a_new_password():
+    deployment = deployed("sentinel", PROXY)
+    revealed = exporters_password(deployment)
+    for edit in (OWN_USER, {"users": {"metrics": {"role": "none"}}}):
+        assert deployment.deploy(edit, allow=RESTARTS).report.healthy
+    for pod in deployment.kubernetes.members:
+        user = deployment.kubernetes.server(pod).users[SIDECAR]
+        assert user.accepts(exporters_password(deployment))
+        assert not user.accepts(revealed)
+
+
 def test_a_deploy_changes_nothing_if_the_pods_do_not_tell_the_password_either(monkeypatch):
     def forbidden(*_):
         raise OSError("pods/exec is forbidden")

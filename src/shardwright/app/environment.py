@@ -89,7 +89,7 @@ class Environment:
     is the inventory that gave the hosts; None if the spec lists them. For `allowed` and `makes_ca`, see
     `certificate_files.certificates_of`. `members` are the servers for clients, if `clients.members` has found them.
     `read_again` is set while placeholders stand for the spec's passwords: see `with_passwords`. `new_password` gives
-    the sidecars one if the deployment has none yet.
+    the sidecars one if the deployment has none yet. If they got it, `unread_hosts` may have had another one.
     """
 
     path: Path
@@ -105,6 +105,7 @@ class Environment:
     members: tuple[Seat, ...] = ()
     read_again: Callable[[], Environment] | None = field(default=None, repr=False, compare=False)
     new_password: Callable[[], Secret] = field(default=random_password, repr=False, compare=False)
+    unread_hosts: tuple[str, ...] = ()
 
     def with_passwords(self) -> Environment:
         """Itself; or, if it was read without passwords, the result of reading its source with them.

@@ -11,9 +11,11 @@ from shardwright.app.environment import Environment
 from shardwright.app.member_identity import WITHOUT_MEMBER_LOGINS, server_replies
 from shardwright.app.session import Session
 from shardwright.app.verbs import Lock, Verb
+from shardwright.errors import ObservationError
 from shardwright.model.auth_state import SIDECAR
 from shardwright.model.run import Command
 from shardwright.model.secret import Secret
+from shardwright.model.wording import listed
 from shardwright.server.replies import text_of
 from shardwright.server.sidecar_user import commonest_password, unsealed, with_sidecar_password
 from shardwright.server.users import lines
@@ -63,3 +65,18 @@ def with_found_password(environment: Environment, password: Secret | None, verb:
     if password is None and not takes_new_password(verb):
         return environment
     return replace(environment, spec=with_sidecar_password(environment.spec, password or environment.new_password()))
+
+
+def refuse_unread_hosts(session: Session) -> None:
+    """Refuse a new password if a host may have had one. Call this after the inspection, which reports hosts that are down.
+
+    Raises:
+        ObservationError: ``password-untold``.
+    """
+    down = {seat.host for seat in session.down}
+    if unread := [name for name in session.environment.unread_hosts if name not in down]:
+        text = (
+            f"the files of {listed(unread)} could not be read at the start of this run, so it is not known whether the "
+            "exporters and proxies have a password already"
+        )
+        raise ObservationError("password-untold", text, hint="run the same command again")

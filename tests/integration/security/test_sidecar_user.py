@@ -11,9 +11,14 @@ import pytest
 import redis
 from tests.kit.monitoring.metrics import EXPORTER, scrape
 from tests.kit.monitoring.sidecar_login import SIDECAR, password_in
+from tests.kit.ports import block
+from tests.kit.projects.edits import Edited, reasons
 from tests.kit.projects.environments import CANARY, NEXT, logs_in
 from tests.kit.projects.local_cluster import STANDALONE, claimed
+from tests.kit.projects.ways_back import HERE, document, env
 from tests.kit.waiting import wait_for
+
+from shardwright.platforms.hosts.control import member_logins
 
 CLI = shutil.which("valkey-cli") or shutil.which("redis-cli")
 pytestmark = [
@@ -140,6 +145,39 @@ def test_the_password_outlasts_a_reverted_change_of_the_password(local, with_exp
             assert logs_in("127.0.0.1", port, secret, SIDECAR), verb
             assert "redis_version" in cli(port + SENTINELS, secret, "INFO server"), verb
     assert_routed(ports, CANARY)
+
+
+@pytest.mark.long
+def test_a_host_that_misses_the_question_about_the_password_gets_no_new_one(tmp_path, monkeypatch):
+    first = document(HERE, {"mode": "standalone", "hosts.0.instances": 1, "exporter": {"port_offset": EXPORTERS}})
+    with block(20) as ports:
+        edited = Edited(tmp_path, ports[0])
+        try:
+            edited.begin(first)
+            (script,) = tmp_path.glob(f"base/config/*/{ports[0] + EXPORTERS}.conf")
+            secret = password_in(script.read_text())
+            edited.deploy(document(first, {"security.password": env("B"), "security.previous": env("A")}))
+            with monkeypatch.context() as patch:
+                patch.setattr(member_logins, "script_text", lambda _name: "exit 1")
+                assert reasons(edited.attempt(first)) == {"password-untold"}
+            edited.deploy(first)
+            assert password_in(script.read_text()) == secret
+            assert_scraped(ports[0] + EXPORTERS)
+        finally:
+            edited.end()
+
+
+@pytest.mark.long
+def test_the_password_outlasts_a_config_rewrite_and_a_leak(local):
+    spec, port = standalone(local), local.ports[0]
+    run(local, spec, "deploy")
+    secret = password_in(local.config(port + EXPORTERS))
+    for fields, password in ((CHANGED, CANARY), ("password: {env: NEXT_PASSWORD}", NEXT)):
+        with redis.Redis(port=port, password=password) as admin:
+            admin.config_rewrite()
+        run(local, spec.replace(PASSWORD, fields), "deploy")
+        assert password_in(local.config(port + EXPORTERS)) == secret
+        assert logs_in("127.0.0.1", port, secret, SIDECAR)
 
 
 @pytest.mark.long

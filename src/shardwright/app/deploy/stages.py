@@ -29,6 +29,7 @@ from shardwright.app.down_members import (
 from shardwright.app.health.proof import prove
 from shardwright.app.preview import Preview, memories_of
 from shardwright.app.session import Session
+from shardwright.app.sidecar_password import refuse_unread_hosts
 from shardwright.app.site import Healing, Heals, KeepsDisks, SwitchesBus
 from shardwright.errors import PlanError, ServersSilent, ShardwrightError, merged
 from shardwright.members.replication.recovery import Recovery
@@ -306,7 +307,10 @@ class Deploy:
 
         A server that can't be asked now is judged by the plan. Until then, the new settings stay out of all files.
         """
-        if not self.only_servers and (refusals := self._refusals_of_servers(())):
+        if self.only_servers:
+            return
+        refuse_unread_hosts(self.session)
+        if refusals := self._refusals_of_servers(()):
             raise as_one(refusals)
 
     def _refusals_of_servers(self, earlier: Sequence[ShardwrightError]) -> list[ShardwrightError]:

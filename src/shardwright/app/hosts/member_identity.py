@@ -7,6 +7,7 @@ that reaches every member, and keeps its logins until then.
 from __future__ import annotations
 
 from collections.abc import Sequence
+from dataclasses import replace
 
 from shardwright.app.environment import Environment
 from shardwright.app.member_identity import ask_servers, commonest, identified, needs_identity, new_identity
@@ -34,6 +35,9 @@ def identified_on_hosts(session: Session, hosts: Sequence[HostSpec], shell: Shel
         password = _sealed_password(session, [*filter(None, answers)])
         password = password or _password_in_scripts(spec, hosts, answers, shell)
         environment = with_found_password(environment, password, session.verb)
+        if password is None:
+            unread = tuple(host.name for host, answer in zip(hosts, answers, strict=True) if answer is None)
+            environment = replace(environment, unread_hosts=unread)
     return environment
 
 
