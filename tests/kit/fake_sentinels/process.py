@@ -165,6 +165,11 @@ class Process:
         return [user.line() for _, user in sorted(self.users.items())]
 
     def do_acl_setuser(self, _client: Connection, name: str, *rules: str) -> object:
+        # Like Redis, it lacks Valkey's names for the look-ups.
+        if unknown := [rule for rule in rules if rule.startswith("+sentinel|") and "primar" in rule]:
+            return ReplyError(
+                f"ERR Error in ACL SETUSER modifier '{unknown[0]}': Unknown command or category name in ACL"
+            )
         self.users.setdefault(name, User(name)).change(rules)
         return "OK"
 
