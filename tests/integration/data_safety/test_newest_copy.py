@@ -181,6 +181,8 @@ class TestCluster:
         kill_all(made)
         put_snapshot_back(made, primary)
         start_alone(made, primary, replica, *(port for shard in others for port in shard))
+        # Until the replica has synced, it has the newer keys in memory, and a deploy asks which copy is right.
+        wait_for(lambda: at(replica).info("replication")["master_link_status"] == "up")
 
         done = cluster.run("deploy")
         assert (done.proved, "[newer-files-aside]" in done.out, cluster.values() == NEW) == (True, True, False), done
