@@ -10,7 +10,7 @@ from tests.released.marks import GUARDED_PORTS, RESTORE, SOME_KEYS
 from tests.released.project import KEYS, PLACE, objects, since, unpack
 from tests.released.readers import api_with, disk_of, lacking, only, serving
 
-from shardwright.app.backup.known_places import known_places
+from shardwright.app.backup_places import known_places
 from shardwright.app.environment import read
 from shardwright.app.reconcile.backups.backup_status import read_listing
 from shardwright.app.reconcile.backups.chart_jobs import read_chart_jobs

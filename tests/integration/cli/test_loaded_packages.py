@@ -30,7 +30,7 @@ VERIFY = f"""
     platforms.hosts.firewall platforms.hosts.repository platforms.hosts.storage platforms.hosts.takeover rendering
 """
 DEPLOY = f"""
-    {VERIFY} app.backup.known_places app.deploy frontends.pyinfra modes.cluster.control modes.cluster.control.migration
+    {VERIFY} app.deploy frontends.pyinfra modes.cluster.control modes.cluster.control.migration
     modes.cluster.control.phases modes.cluster.plan platforms.kubernetes.control.client.credential_plugin
 """
 SPEC_LIBRARIES = {"annotated_types", "pydantic", "pydantic_core", "ruamel", "typing_extensions", "typing_inspection"}

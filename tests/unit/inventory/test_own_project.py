@@ -11,7 +11,7 @@ import yaml
 from click.testing import CliRunner
 from tests.kit.hints.advice import advised
 
-from shardwright.app.backup.known_places import known_places, note_place
+from shardwright.app.backup_places import known_places, note_place
 from shardwright.app.environment import read
 from shardwright.app.options.parse_request import parse_request
 from shardwright.errors import PlanError, SpecError

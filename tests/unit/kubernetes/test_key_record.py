@@ -15,7 +15,7 @@ from tests.kit.simulation.observed_copies import primary
 from tests.unit.kubernetes.deployments import environment, writes
 
 from shardwright.app import run_record
-from shardwright.app.backup.known_places import known_places, note_place
+from shardwright.app.backup_places import known_places, note_place
 from shardwright.app.data_safety.missing_keys import with_missing_keys
 from shardwright.app.data_safety.restore_hints import hints_of
 from shardwright.app.kubernetes.removal import PodRemoval

@@ -12,10 +12,10 @@ from functools import cached_property
 from pathlib import Path
 
 from shardwright.app.backup.data_access import undisturbed
-from shardwright.app.backup.known_places import note_place
 from shardwright.app.backup.new_set import Sources, choose_sources, save_set
 from shardwright.app.backup.old_sets import OldSets
 from shardwright.app.backup.second_copy import Destination, Retention, copy_backup, read_destination
+from shardwright.app.backup_places import note_place
 from shardwright.app.executor import execute
 from shardwright.app.job import Job
 from shardwright.app.session import Session

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from shardwright.app.backup.known_places import was_deleted
+from shardwright.app.backup_places import was_deleted
 from shardwright.app.data_safety.missing_keys import newest_record
 from shardwright.app.data_safety.recovery import survey
 from shardwright.app.data_safety.restore_hints import hints_of

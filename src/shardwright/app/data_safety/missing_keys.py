@@ -46,7 +46,7 @@ def with_missing_keys(session: Session, report: Report, *, restored: bool = Fals
         if is_due or not all(one is not None and one.stands_for(renewed) for one in records):
             findings += _write(session, renewed)
     if session.verb.installs and report.healthy:  # from now on, missing data is a loss again
-        from shardwright.app.backup.known_places import note_deletion  # `status` doesn't need its imports
+        from shardwright.app.backup_places import note_deletion  # `status` doesn't need its imports
 
         note_deletion(session.environment, session.request.reports, "")
     return replace(report, findings=tuple(findings))

@@ -33,7 +33,7 @@ class RestoreHints:
 
     def backup(self, slots: SlotSet, fewest: int = 1) -> BackupWithData | None:
         """The newest backup with at least `fewest` keys in these slots; else the newest with any."""
-        from shardwright.app.backup.known_places import known_places
+        from shardwright.app.backup_places import known_places
 
         places = known_places(self.environment, self.reports)
         if not places:

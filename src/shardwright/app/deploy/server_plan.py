@@ -10,7 +10,7 @@ from shardwright.app.session import Session
 from shardwright.app.site import KeepsLook
 from shardwright.errors import ObservationError, ServersSilent, ShardwrightError
 from shardwright.members.replication.control.blocked_servers import refuse_blocked
-from shardwright.model.consent import asks_for, missing_consent
+from shardwright.model.consent import missing_consent
 from shardwright.model.hazard_kind import HazardKind
 from shardwright.model.option_words import ENVIRONMENT
 from shardwright.model.refusals import collected
@@ -87,17 +87,6 @@ def check_new_files(session: Session, running: Sequence[Seat], refusals: list[Sh
             with collected(refusals):
                 context.tls.forecast(running)  # refuses settings that the servers do not know
     return losing_modules
-
-
-def check_sentinels(session: Session) -> list[ShardwrightError]:
-    """Return the missing consent for the new files of Sentinels that run while all servers are down."""
-    try:
-        with session.context() as context:
-            session.mode.refuse_harmful_settings(context, ())
-    except ShardwrightError as error:
-        # Nothing else keeps the servers down: it is judged again once they run.
-        return [error] if asks_for(error, HazardKind.DISCONNECTS_CLIENTS) else []
-    return []
 
 
 def check_plan(session: Session, supervisor: Supervisor | None, *, knows_options: bool) -> None:

@@ -10,7 +10,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Sequence
 from contextlib import closing
 
-from shardwright.app.deploy.server_plan import check_sentinels
+from shardwright.app.sentinel_consent import check_sentinels
 from shardwright.app.session import Session
 from shardwright.errors import ServersSilent, ShardwrightError
 from shardwright.members.replication.silence_remedies import CUT_OFF, refusal_hint

@@ -7,7 +7,7 @@ from dataclasses import dataclass
 from functools import partial
 
 from shardwright.adapters import run_metadata
-from shardwright.app.backup.known_places import note_deletion
+from shardwright.app.backup_places import note_deletion
 from shardwright.app.hosts.run_hosts import HostChange, RunHosts
 from shardwright.app.job import Job
 from shardwright.app.last_copies import hazards_of_stopping, losses_of, refuse_hidden_keys, unsaved_keys

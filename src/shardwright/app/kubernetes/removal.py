@@ -6,7 +6,7 @@ from collections.abc import Iterable, Iterator
 from dataclasses import dataclass, field
 
 from shardwright.adapters import run_metadata
-from shardwright.app.backup.known_places import note_deletion
+from shardwright.app.backup_places import note_deletion
 from shardwright.app.job import Job, PlatformStep
 from shardwright.app.last_copies import hazards_of_stopping, refuse_hidden_keys, unsaved_keys
 from shardwright.app.session import Session

@@ -10,7 +10,6 @@ from functools import cached_property, partial
 from typing import TYPE_CHECKING, Any
 
 from shardwright.adapters.clock import RealClock
-from shardwright.app.deploy.server_plan import check_sentinels
 from shardwright.app.down_members import skip_down_members
 from shardwright.app.environment import Environment
 from shardwright.app.front_end import FrontEnd
@@ -21,6 +20,7 @@ from shardwright.app.kubernetes.nodes import ready_nodes, unready_nodes, with_en
 from shardwright.app.kubernetes.outside import Outside, refuse_unnamed_hosts
 from shardwright.app.kubernetes.skipped_pods import TIMEOUT, SkippedPods, restart_text
 from shardwright.app.request import Request
+from shardwright.app.sentinel_consent import check_sentinels
 from shardwright.app.session import NewSession, Session
 from shardwright.app.shared_ca import shared_ca_hazards
 from shardwright.app.sidecar_password import needs_sidecar_password

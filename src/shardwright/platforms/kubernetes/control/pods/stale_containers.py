@@ -14,7 +14,6 @@ from shardwright.model.report import Finding, Severity
 from shardwright.platforms.kubernetes.coming_restarts import NEW_CERTIFICATE, NEW_SCRIPTS, concerns, new_service
 from shardwright.platforms.kubernetes.containers import sidecar_secret
 from shardwright.platforms.kubernetes.control.client.api import Api, Object
-from shardwright.platforms.kubernetes.control.failures.down_pods import left_to_kubelet
 from shardwright.platforms.kubernetes.control.own_objects import read_objects
 from shardwright.platforms.kubernetes.manifests import tls_secret
 from shardwright.platforms.kubernetes.pods import PodState
@@ -25,15 +24,20 @@ _SAME_DATA = "shardwright/same-data"
 
 
 def stale_containers(
-    api: Api, spec: ClusterSpec, needs: Needs, own: Collection[str], pods: Collection[PodState]
+    api: Api,
+    spec: ClusterSpec,
+    needs: Needs,
+    own: Collection[str],
+    pods: Iterable[PodState],
+    had_new_pod: Collection[str] = (),
 ) -> dict[str, str]:
     """Why pods must restart, by name. Leaves out those that need not.
 
     `own` has the names of our containers. A restart is not our remedy for containers that others have added. For
-    one of ours that has stopped, a pod is replaced once. After that, the kubelet keeps trying, and the server runs on.
+    one of ours that has stopped, a pod is replaced once. If it `had_new_pod`, the kubelet keeps trying, and the server
+    runs on.
     """
     changes = [*_changes(api, spec, needs)]
-    had_new_pod = left_to_kubelet(api, spec.name, pods) if own else ()
     found = {}
     for pod in pods:
         reasons = [why for time, why in changes if time > pod.created and concerns(why, pod)]

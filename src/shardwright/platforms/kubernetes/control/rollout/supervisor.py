@@ -19,6 +19,7 @@ from shardwright.platforms.kubernetes.coming_restarts import OLD_TEMPLATE, resta
 from shardwright.platforms.kubernetes.control.client.api import Api, Status
 from shardwright.platforms.kubernetes.control.client.port_forward import PodStreams
 from shardwright.platforms.kubernetes.control.failures.down_pods import (
+    left_to_kubelet,
     mark_renewed,
     mark_restarting,
     same_fate_text,
@@ -77,9 +78,8 @@ class PodSupervisor:
         revisions = read_revisions(self.api, self.spec.name)
         found = {}
         pods = read_pods(self.api, self.spec.name).values()
-        stale = stale_containers(
-            self.api, self.spec, self.processes[0].needs, [one.name for one in self.processes], pods
-        )
+        own, had_new_pod = [one.name for one in self.processes], left_to_kubelet(self.api, self.spec.name, pods)
+        stale = stale_containers(self.api, self.spec, self.processes[0].needs, own, pods, had_new_pod)
         losses = claim_losses(read_claims(self.api, self.spec))
         image, shared_lines = pods_of(self.spec).image, start_lines(public_configuration(self.spec, self.processes))
         # Settings that were removed return to their defaults.
