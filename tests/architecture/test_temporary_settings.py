@@ -32,7 +32,13 @@ PAUSERS = {
     "modes/sentinel/control/fail_over.py",
 }
 """Their pauses end by themselves."""
-USER_CHANGERS = {"server/logins.py", "server/users.py", "server/greeting_ban.py", "members/security/behind.py"}
+USER_CHANGERS = {
+    "server/logins.py",
+    "server/users.py",
+    "server/greeting_ban.py",
+    "server/leaked_passwords.py",
+    "members/security/behind.py",
+}
 """`verify` compares what they set."""
 ALIAS_GIVER = "modes/sentinel/sentinel_users.py"
 """It adds only other names for commands that a user has, and they are meant to stay."""

@@ -126,6 +126,11 @@ def use_commands(security: Security, user: str) -> tuple[Command, ...]:
     return config_set("masteruser", user), config_set("masterauth", security.replication.password)
 
 
+def renew_commands(password: Secret) -> tuple[Command, ...]:
+    """Make a server log in to its primary as the same user, with this password."""
+    return (config_set("masterauth", password),)
+
+
 def role_resets(names: Iterable[str], now: AuthState) -> list[Command]:
     """Take their roles from these users. Only a server that has roles knows the rule."""
     return [acl_set_user(name, "resetroles") for name in sorted(now.with_roles.intersection(names))]

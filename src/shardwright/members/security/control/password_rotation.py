@@ -55,7 +55,6 @@ from shardwright.model.security_steps import (
 )
 from shardwright.model.wire import Silence
 from shardwright.ports import Answer, Command, Reply, ReplyError, RequireLock, Transport, no_lock
-from shardwright.server.commands import config_set
 from shardwright.server.error_replies import lacks_right
 from shardwright.server.leaked_passwords import closed_commands, password_of, swap_commands
 from shardwright.server.logins import (
@@ -65,6 +64,7 @@ from shardwright.server.logins import (
     limit_commands,
     listed_users,
     passwords,
+    renew_commands,
     retire_commands,
     role_resets,
     standing,
@@ -502,7 +502,7 @@ class Rotation:
             case UsePassword(user=user):
                 return use_commands(self.security, user)
             case RenewLogin(owner=owner):
-                return (config_set("masterauth", password_of(owner, self.security)),)
+                return renew_commands(password_of(owner, self.security))
             case RetirePassword():
                 return retire_commands(self.security, now)
             case SetUsers(users=names):
