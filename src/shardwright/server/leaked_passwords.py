@@ -1,7 +1,7 @@
 """Finds the users of a server or Sentinel whose password has leaked, and builds the commands that replace it. Pure.
 
 A password counts as leaked if `cluster.yml` retires it while the member lacks the new one. In a planned change, members
-have had both for a while.
+have had both for a while. A rebuild retires its own password at once, too, but no client has ever had that.
 
 Sessions don't record their password, and outlast it. One that stays open can read the new password as soon as its server
 replicates with it. After CLIENT KILL alone, the old password logs in again. So one command swaps the hashes, and then all
@@ -18,6 +18,7 @@ from shardwright.model.secret import Secret
 from shardwright.model.wire import Command
 from shardwright.server.accounts import User, hash_of, hashes_of
 from shardwright.server.commands import acl_set_user, close_sessions
+from shardwright.server.restore_access import is_restoring
 from shardwright.spec.model import Security, UserSpec
 
 UNCLOSED = "c105e000" * 8
@@ -76,7 +77,7 @@ def login_owner(name: str, password: str, found: Mapping[str, User], security: S
         security: the users of `cluster.yml`.
     """
     user = _after_swap(found, security).get(name or DEFAULT)
-    if user is None or hash_of(Secret(password)) in user.hashes:
+    if user is None or hash_of(Secret(password)) in user.hashes or is_restoring(security):
         return ""
     for owner in _origins(user.name, security):
         if owner.retired == Secret(password) and hash_of(owner.password) in user.hashes:
@@ -93,6 +94,8 @@ def password_of(name: str, security: Security) -> Secret:
 
 def _owner(user: User, security: Security) -> UserSpec | None:
     """The user of `cluster.yml` whose leaked password this user has; None if it has none."""
+    if is_restoring(security):
+        return None
     sidecars = security.sidecar_login
     if sidecars is not None and user.name == sidecars.user:
         return None  # proxies would drop all clients until they have their new files. This user can read no password
