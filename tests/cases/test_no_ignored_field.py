@@ -48,6 +48,7 @@ ONLY_IN_A_RUN = {
     "max_unavailable": "the waves of a rolling restart",
     "backup": "the jobs of `backup schedule` and of the chart",
     "canary": "the proof",
+    "security.trusted_network": "whether a new cluster in pods must show that its NetworkPolicy is enforced",
     "kubernetes.bundles": "the images that nodes get",
     "kubernetes.clusterDomain": "the names in certificates",
     "kubernetes.sidecarResources": "the pods that try images and read volumes, if there are no sidecars",

@@ -222,6 +222,7 @@ def _spec(made: Draft, secrets: Mapping[str, Secret], named: tuple[UserSpec, ...
             bars_strangers=security.open and Platform(at["platform"]) is Platform.HOSTS,
             needs_stand_in=needs_stand_in,
             sidecar=sidecars.user_of(made),
+            trusted_network=security.trusted_network,
         ),
         service_manager=ServiceManager(at["service_manager"]),
         transport=Transport(at["transport"]),

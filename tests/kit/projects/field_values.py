@@ -73,6 +73,7 @@ VALUES: dict[str, Any] = {
     "backup.options": ["--server", "/a"],
     "backup.drill_options": ["--server", "/a"],
     "security.open": True,
+    "security.trusted_network": True,
     "users.*.role": "readonly",
     "users.*.keys": ["shop:*"],
     "users.*.channels": ["shop"],

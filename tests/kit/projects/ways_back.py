@@ -142,6 +142,7 @@ OF_THIS_MACHINE = {
     "transport": values("transport", "ssh", "direct"),
     "backup": values("backup", *_BACKUPS),
     "canary": values("canary", False),
+    "trusted network": values("security.trusted_network", True),
     "waves": values("max_unavailable", 2, "34%"),
 }
 """Fields that say what the control machine does. They must leave no trace on hosts."""

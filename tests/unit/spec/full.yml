@@ -22,7 +22,7 @@ storage:
 mounts:
   - {source: "nfs1:/export/{host}", target: /srv/data/, options: [hard, timeo=600]}
   - {source: LABEL=log, target: /srv/log, fstype: xfs}
-security: {password: {env: PASSWORD}}
+security: {password: {env: PASSWORD}, trusted_network: true}
 service_manager: openrc
 transport: ssh
 paths: {base: /srv/data/shardwright, log: /srv/log/shardwright}

@@ -109,7 +109,7 @@ def test_every_field_arrives(tmp_path: Path) -> None:
             MountSpec("LABEL=log", "/srv/log", "xfs"),
         ),
         backups=("/srv/backup",),
-        security=Security(Secret(PASSWORD)),
+        security=Security(Secret(PASSWORD), trusted_network=True),
         service_manager=ServiceManager.OPENRC,
         transport=Transport.SSH,
         spread=Domain.RACK,

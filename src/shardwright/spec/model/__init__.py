@@ -276,6 +276,7 @@ class Security:
     `needs_stand_in`: `denials` take commands that shardwright needs, and there is no operator.
     `sidecar`: the user of `server.sidecar_user`, if sidecars need it. It has no password until a run has found that.
     `ends_sidecar`: this run gives all sidecars their login, so it may turn off that user if they no longer need it.
+    `trusted_network`: the user says that the network lets only members reach the cluster bus.
     """
 
     password: Secret | None = None
@@ -293,6 +294,7 @@ class Security:
     needs_stand_in: bool = False
     sidecar: UserSpec | None = None
     ends_sidecar: bool = False
+    trusted_network: bool = False
 
     @property
     def default(self) -> UserSpec:

@@ -131,6 +131,7 @@ class SecuritySection(Section):
 
     password: PasswordSection = Field(default=_no_password(), description=_SOURCES)
     open: bool = Field(default=False, description="whether to run without password")
+    trusted_network: bool = Field(default=False, description="whether the network lets only members reach the bus")
     previous: PasswordSection = Field(default=_no_password(), description="an old password that servers still accept")
     retired: PasswordSection = Field(default=_no_password(), description="an old password that servers must refuse")
 
