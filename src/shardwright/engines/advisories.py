@@ -58,6 +58,21 @@ def newest_advisory(product: str, version: Version, *, cluster: bool) -> Advisor
     return found
 
 
+def fixed_patch(product: str, version: Version, wanted: VersionRange, *, cluster: bool) -> Version | None:
+    """The newest security release of this version's own series that `wanted` admits; None if there is no later one.
+
+    So a range that is one exact version admits none. For the other arguments, see `newest_advisory`.
+    """
+    patch = None
+    for row in release_data()[product]["advisories"] if product in PRODUCTS else ():
+        if row.get("cluster_only") and not cluster:
+            continue
+        for fix in map(Version.parse, row["fixed"]):
+            if fix.series == version.series and fix > (patch or version) and wanted.contains(fix):
+                patch = fix
+    return patch
+
+
 def _first_fixed(version: Version, row: Mapping[str, Any]) -> Version | None:
     """None if the version has the fixes of this row, or the row says nothing about its series."""
     later = [fix for fix in map(Version.parse, row["fixed"]) if fix > version]

@@ -108,6 +108,11 @@ class VersionRange:
             wanted = wanted._bounded(part[1], part[2])
         return wanted
 
+    @property
+    def is_exact(self) -> bool:
+        """Whether the range is one version."""
+        return self.high == _after(self.low)
+
     def contains(self, version: Version) -> bool:
         """Whether `version` is in the range."""
         return version >= self.low and (self.high is None or version < self.high)

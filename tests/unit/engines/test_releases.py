@@ -9,8 +9,8 @@ from tests.kit.fake_cluster.cluster import FakeCluster
 from tests.kit.projects.environments import ROOT
 from tests.kit.simulation.strategies import topology
 
-from shardwright.engines import Version, is_known_series, newest_advisory
-from shardwright.engines.advisories import known_faults
+from shardwright.engines import Version, VersionRange, is_known_series, newest_advisory
+from shardwright.engines.advisories import fixed_patch, known_faults
 from shardwright.engines.releases import PRODUCTS, release_data, released
 from shardwright.members.run_context import RunContext
 from shardwright.modes.cluster.control.run import form_and_verify
@@ -40,6 +40,27 @@ def test_an_advisory_names_the_nearest_version_with_all_fixes(engine, in_a_clust
     product, version = engine.split()
     found = [newest_advisory(product, Version.parse(version), cluster=cluster) for cluster in (True, False)]
     assert [advisory and str(advisory.fixed) for advisory in found] == [in_a_cluster, alone]
+
+
+@pytest.mark.parametrize(
+    ("engine", "wanted", "in_a_cluster", "alone"),
+    [
+        ("valkey 9.1.2", "any", "9.1.5", "9.1.5"),
+        ("valkey 9.1.2", "9.1", "9.1.5", "9.1.5"),
+        ("valkey 9.1.2", "9.1.2", None, None),
+        ("valkey 9.1.2", "<9.1.5", "9.1.4", "9.1.4"),
+        ("valkey 9.1.5", "any", None, None),
+        ("redis 8.10.2", "8.10", "8.10.3", None),
+        ("redis 7.0.15", "any", None, None),
+        ("redis 8.0.6", "any", None, None),
+        ("keydb 6.3.4", "any", None, None),
+    ],
+)
+def test_a_fixed_patch_is_of_the_same_series_and_in_the_wanted_range(engine, wanted, in_a_cluster, alone):
+    product, version = engine.split()
+    for cluster, expected in ((True, in_a_cluster), (False, alone)):
+        patch = fixed_patch(product, Version.parse(version), VersionRange.parse(wanted), cluster=cluster)
+        assert (patch and str(patch)) == expected
 
 
 @pytest.mark.parametrize("product", PRODUCTS)

@@ -265,8 +265,7 @@ def _engine(draft: Draft) -> None:
     engine, wanted = engine_of(section.product), VersionRange.parse(section.version)
     for problem in engine.check_range(wanted):
         draft.refuse(problem.code, ("engine", "version"), problem.found, problem.wanted, problem.hint)
-    is_exact = section.version.lstrip("= ") == str(wanted.low)
-    if is_exact and (advisory := newest_advisory(engine.product, wanted.low, cluster=False)):
+    if wanted.is_exact and (advisory := newest_advisory(engine.product, wanted.low, cluster=False)):
         found = f"{engine.title} {wanted.low}, which lacks security fixes up to {advisory.month}"
         draft.warn("version-insecure", ("engine", "version"), found, f"{advisory.fixed} or newer")
 
