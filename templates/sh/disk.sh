@@ -85,7 +85,9 @@ keep_files() {
     rm -rf "$fresh" && mkdir -p "$fresh" && data_facts "$data" "$appendonly" >"$fresh/facts" && link_files "$fresh" || return 1
     sync -d "$fresh/facts" "$fresh" && mv "$fresh" "$kept" && sync -d "$data/aside" "$data" || return 1
     for folder in "$data"/aside/*; do
-        [ "$folder" = "$kept" ] || ! is_current "$folder" || remove_set "$folder"
+        if [ "$folder" = "$kept" ] || ! is_current "$folder"; then continue; fi
+        [ ! -e "$folder/replaced" ] || : >"$kept/replaced" # it has restarted before its full copy
+        remove_set "$folder"
     done
     return 0
 }

@@ -137,7 +137,7 @@ def session_of(day: BadDay, command: Command, **options):
         progress=id,
         enter=id,
         found=(),
-        newer_sets=set(),
+        set_verdicts={},
     )
 
 

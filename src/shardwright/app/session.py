@@ -31,7 +31,7 @@ from shardwright.members.run_context import RunContext
 from shardwright.members.security.control.password_rotation import Rotation
 from shardwright.model.deploy_stage import DeployStage
 from shardwright.model.hazard_kind import HazardKind
-from shardwright.model.kept_set import KeptSet
+from shardwright.model.kept_set import KeptSet, Verdict
 from shardwright.model.login import Login
 from shardwright.model.option_words import Wording
 from shardwright.model.plan import Step, hosts_of_steps
@@ -79,7 +79,7 @@ class Session:
         started: when the run started, in seconds since 1970.
         run_id: the run's ID, also in its record.
         found: findings of earlier stages, for the report.
-        newer_sets: the files aside in which the run has found writes that their shard lacks.
+        set_verdicts: how the files aside compare with their shards, as far as the run has found that out.
         announcements: what the run has said about its plans. A preview shows it, and the report has it.
         steps: what the run has done to the servers.
         stages: how far a deploy has come, and what its stages have changed.
@@ -111,7 +111,7 @@ class Session:
     started: float = field(default_factory=time.time)
     run_id: str = ""
     found: tuple[Finding, ...] = ()
-    newer_sets: set[KeptSet] = field(default_factory=set)
+    set_verdicts: dict[KeptSet, Verdict] = field(default_factory=dict)
     announcements: Announcements = field(default_factory=Announcements)
     steps: PhaseRecord = field(default_factory=PhaseRecord)
     stages: StageRecord = field(default_factory=StageRecord)

@@ -90,10 +90,10 @@ class Site(Protocol):
         `with_identity`: they start as new nodes.
         """
 
-    def mark_disks(self, seats: Collection[Seat], mark: DiskVerb, newer: Sequence[str] = ()) -> None:
+    def mark_disks(self, seats: Collection[Seat], mark: DiskVerb, verdicts: Sequence[str] = ()) -> None:
         """Leave a mark for the guards of these servers. It works even if `inspect` has failed.
 
-        `newer` names the sets of files aside that don't get the mark `REPORTED`, so that they stay.
+        `verdicts` are for `REPORTED`: ``older:NAME`` or ``newer:NAME`` for each set of files aside that gets a mark.
         """
 
     def data_shell(self, seat: Seat) -> DataShell:

@@ -32,6 +32,7 @@ class Position:
         incomplete: whether its server may have had much more than these files.
         base_size: the bytes of data in its base file, if no write follows that; else 0.
         slots: those of its shard when the files were noted; empty if unknown, and without a cluster.
+        of_replica: for files aside, whether their server was a replica.
     """
 
     written: float = 0.0
@@ -49,6 +50,7 @@ class Position:
     incomplete: bool = False
     base_size: int = 0
     slots: SlotSet = SlotSet()
+    of_replica: bool = False
 
     @property
     def is_upper_bound(self) -> bool:
@@ -103,7 +105,7 @@ class Disk:
         nodes: in a cluster, the text of its `nodes.conf`.
         start: see `Start`; None if the server started as a replica, or the guard has not noted it.
         aside: the data files that the server keeps aside, by their directory.
-        reported: those of these directories that may expire, because a run has reported them.
+        reported: those of these directories that may expire, because a run has found that the primary has their writes.
         newer: those of them in which a run has found writes that the shard lacks. They don't expire.
         replica_start: like `start`, if the server started as a replica.
         waiting: why its guard waits, or has refused the start; empty if it does neither.

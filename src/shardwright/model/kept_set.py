@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import re
 from dataclasses import dataclass
+from enum import StrEnum
 
 _SOURCE = re.compile(r"([^/]+)/aside/(\d{8}T\d{6}Z\+*)/?")
 
@@ -23,3 +24,10 @@ class KeptSet:
 
     def __str__(self) -> str:
         return f"{self.server}/aside/{self.time}"
+
+
+class Verdict(StrEnum):
+    """What a run has found out about a set: that the primary has all its writes, or that it may lack some."""
+
+    OLDER = "older"
+    NEWER = "newer"

@@ -62,7 +62,7 @@ def parse_disk(lines: Iterable[str], data: str, *, sent: float, received: float)
         follows=_address(facts.get("follows", ())),
         nodes="\n".join(sections["node"]),
         start=None if was_replica else start,
-        aside={path: position for path, rows in aside.items() if (position := _position(rows, clock))},
+        aside=dict(_positions_aside(aside, clock)),
         reported=frozenset(path for path, rows in aside.items() if "reported" in rows),
         newer=frozenset(path for path, rows in aside.items() if "newer" in rows and "reported" not in rows),
         replaced=frozenset(path for path, rows in aside.items() if "replaced" in rows),
@@ -114,6 +114,12 @@ def _position(facts: _Facts, clock: _HostClock) -> Position | None:
     if position is None or (position.blank and "unsynced" in facts):
         return None
     return replace(position, slots=_slots(facts.get("slots", ())))
+
+
+def _positions_aside(sets: Mapping[str, _Facts], clock: _HostClock) -> Iterator[tuple[str, Position]]:
+    for path, facts in sets.items():
+        if position := _position(facts, clock):
+            yield path, replace(position, of_replica="replica" in facts)
 
 
 def _slots(words: Sequence[str]) -> SlotSet:

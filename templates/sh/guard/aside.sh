@@ -39,7 +39,7 @@ watch_aside() { # PORT
 }
 
 tend_aside() { # PORT: each 2 s at first, then each 30 s
-    rounds=0
+    rounds=0 short_since=''
     while has_sets && nap 2 && [ -e "/proc/$$/cwd" ]; do
         [ $((rounds += 1)) -lt 15 ] || [ $((rounds % 15)) = 0 ] || continue
         [ -z "$spare" ] || judge_spare "$1"
@@ -76,7 +76,7 @@ judge_spare() { # PORT
 leads_uncopied() { says '^role:master' && says '^total_net_repl_input_bytes:0$'; }
 
 # Sets `surplus` to a set that is beyond the limit, and `reason`. A set that still shares all files with the server takes no room.
-# So it does not count. A run marks the sets that it has compared with the primary as `reported`.
+# So it does not count. A run marks a set as `reported` if the primary has its writes. Any other set goes only if space is short.
 choose_surplus() {
     set --
     for folder in "$data"/aside/*; do
@@ -85,19 +85,34 @@ choose_surplus() {
     done
     [ $# -gt 0 ] && blocks=$(stat -f -c '%a %S' "$data") || return 1
     free=$((${blocks% *} * ${blocks#* } / 1024))
-    taken=$(du -sk "$data/aside" | cut -f 1)
-    number=0 last_reported=''
+    number=0 last_reported='' last_uncompared='' uncompared=0 middle_uncompared='' first_newer=''
     for surplus in "$@"; do
         position=end
-        [ $((number += 1)) = 1 ] || [ "$number" = $# ] || position=middle
-        reason=$(surplus_reason "$(reported_since "$surplus")" "$position" "${taken:-0}" "$free")
+        [ $((number += 1)) = 1 ] || [ "$number" = $# ] || [ -f "$surplus/imported" ] || position=middle
+        reason=$(surplus_reason "$(reported_since "$surplus")" "$position")
         [ -z "$reason" ] || return 0
-        [ ! -f "$surplus/reported" ] || last_reported=$surplus
+        if [ -f "$surplus/reported" ]; then
+            last_reported=$surplus
+        elif [ -f "$surplus/replaced" ] || grep -qx newer "$surplus/facts"; then
+            first_newer=${first_newer:-$surplus}
+        else
+            [ $((uncompared += 1)) != 3 ] || middle_uncompared=$last_uncompared
+            last_uncompared=$surplus
+        fi
     done
-    # A server that can't save loses more. The newest set goes first.
-    surplus=${last_reported:-$surplus} needed=$(room_for_rewrites "$data")
+    # The set that is least likely to be an only copy goes first. The newest may be a mere copy of what has replaced the oldest.
+    surplus=${last_reported:-${middle_uncompared:-$last_uncompared}}
+    taken=$(du -sk "$data/aside" | cut -f 1)
+    reason="the sets take $taken KiB, and only $free KiB are free"
+    [ -z "$middle_uncompared" ] || [ "${taken:-0}" -le "$free" ] || return 0
+    needed=$(room_for_rewrites "$data")
     reason="the disk has $free KiB free, and a rewrite may need $needed KiB"
-    [ "$free" -lt "$needed" ]
+    [ "$free" -lt "$needed" ] || { short_since='' && return 1; }
+    [ -z "$surplus" ] || return 0
+    # A server that can't save loses more than these writes. But until its next look, a rewrite may end, or another server on this
+    # disk may drop a set. A disk that is nearly full can't wait for that.
+    surplus=$first_newer short_since=${short_since:-$rounds}
+    [ $((rounds - short_since)) -ge 15 ] || [ $((free * 2)) -lt "$needed" ]
 }
 
 reported_since() ( # DIRECTORY: seconds since the set was both replaced and reported, or -

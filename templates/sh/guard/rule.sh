@@ -264,12 +264,12 @@ needs_spare() (
     esac
 )
 
-# Prints why a set of files aside must go, if it must. Its position among the sets is middle or end.
+# Prints why a set of files aside must go although there is space, if it must. Its position among the sets is middle or end.
 surplus_reason() (
-    since_report=$1 position=$2 taken_kib=$3 free_kib=$4
+    since_report=$1 position=$2
     if [ "$since_report" != - ] && [ "$since_report" -ge 259200 ]; then
         echo 'they are 3 days old'
-    elif [ "$position" = middle ] && { [ "$since_report" != - ] || [ "$taken_kib" -gt "$free_kib" ]; }; then
+    elif [ "$since_report" != - ] && [ "$position" = middle ]; then
         echo 'only the oldest and the newest set are kept'
     fi
 )

@@ -223,7 +223,7 @@ class BadDay:
             member.version, member.disk = 0, "files gone"
             self._effect()
 
-    def mark_disks(self, seats, _mark, _newer=()) -> None:
+    def mark_disks(self, seats, _mark, _verdicts=()) -> None:
         self.allowed |= {*seats}
         self._effect()
 

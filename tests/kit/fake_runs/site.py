@@ -130,7 +130,7 @@ class FakeSite(HostsInTurn):
         self.hosts.stop(server)
         server.aof = server.snapshot = None
 
-    def mark_disks(self, seats: Collection[Seat], mark: object, newer: object = ()) -> None:
+    def mark_disks(self, seats: Collection[Seat], mark: object, verdicts: object = ()) -> None:
         """The guard's model waits for no stopped replica, so it needs no mark to lead."""
 
     def accept_logins(self, lines: UserLines) -> None:

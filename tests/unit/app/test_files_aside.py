@@ -9,7 +9,7 @@ from types import SimpleNamespace
 
 import pytest
 
-from shardwright.app.data_safety.files_aside import newer_files, report_files_aside
+from shardwright.app.data_safety.files_aside import judge_files, report_files_aside
 from shardwright.members.replication.survey import Member, ShardSurvey
 from shardwright.model.disk import Position, Start
 from shardwright.model.seat import Seat
@@ -29,7 +29,7 @@ class Shard:
     """A primary, and a member with the sets ``old`` and ``new``."""
 
     def __init__(self, data):
-        self.data, self.start, self.member_leads = data, STALE, False
+        self.data, self.start, self.member_leads, self.uptime = data, STALE, False, 0.0
         for name, moment, offset in (("old", WRITTEN - 600, 50), ("new", WRITTEN, 200)):
             (data / "aside" / name).mkdir(parents=True)
             (data / "aside" / name / "facts").write_text(f"format 1\nrdb {moment} 254 {moment} {offset} ours\n")
@@ -42,13 +42,13 @@ class Shard:
         sent = time.time()
         return {"b": parse_disk(self.run(DiskVerb.LOOK), str(self.data), sent=sent, received=time.time())}
 
-    def mark_disks(self, _seats, verb, newer):
-        assert self.run(verb, *newer) == ["marked"]
+    def mark_disks(self, _seats, verb, verdicts):
+        assert self.run(verb, *verdicts) == ["marked"]
 
     def survey(self, *_):
         disk = self.disks(())["b"]
         files = {"aside": disk.aside, "reported": disk.reported, "newer": disk.newer, "replaced": disk.replaced}
-        primary = {"answers": True, "loaded": self.start}
+        primary = {"answers": True, "loaded": self.start, "uptime": self.uptime}
         if self.member_leads:
             return [ShardSurvey("cache", Member("b", Seat("b", "b"), **files, **primary), ())]
         return [ShardSurvey("cache", Member("a", Seat("a", "a"), **primary), (Member("b", Seat("b", "b"), **files),))]
@@ -57,7 +57,7 @@ class Shard:
         """The code and the set of each finding of a run."""
         environment = SimpleNamespace(spec=SimpleNamespace(mode=Mode.SENTINEL, hosts=()), mode=self)
         session = SimpleNamespace(environment=environment, installed=self, site=self, context=nullcontext, found=())
-        session.newer_sets = set(known)
+        session.set_verdicts = dict(known)
         return [
             (one.code, one.hint.split("--from ")[1].split()[0].split("/")[-1])
             for one in report_files_aside(session, marks=marks)
@@ -74,7 +74,7 @@ def shard(tmp_path):
 
 
 def test_only_the_set_without_newer_writes_expires(shard):
-    assert shard.report() == [WARNING, ("shard-data", "old")]
+    assert shard.report() == [WARNING]
     assert shard.expiring() == {"old"}
 
 
@@ -82,9 +82,8 @@ def replace_facts(shard, *lines):
     (shard.data / "aside/new/facts").write_text("\n".join(["format 1", "replica", *lines]))
 
 
-@pytest.mark.parametrize(("seconds_later", "expiring"), [(20, {"old", "new"}), (50, {"old"})])
+@pytest.mark.parametrize(("seconds_later", "expiring"), [(20, {"new"}), (50, set())])
 def test_a_base_stays_if_the_log_of_the_primary_ends_long_before(shard, seconds_later, expiring):
-    (shard.data / "aside/old/facts").write_text(f"format 1\nreplica\naof {WRITTEN - 900}.5 0 sum 254 1.incr.aof\n")
     replace_facts(shard, f"aof {WRITTEN}.5 0 sum 254 2.incr.aof")
     log_end = WRITTEN - seconds_later
     shard.start = Start(WRITTEN + 60, Position(log_end, log_end, by_write=True))
@@ -95,7 +94,7 @@ def test_a_base_stays_if_the_log_of_the_primary_ends_long_before(shard, seconds_
 def test_a_later_snapshot_stays_if_the_primary_has_started_without_an_offset(shard):
     shard.start = Start(WRITTEN + 60, Position(WRITTEN - 60, WRITTEN - 60))
     assert WARNING in shard.report()
-    assert shard.expiring() == {"old"}
+    assert "new" not in shard.expiring()
 
 
 @pytest.mark.parametrize(("slots", "is_newer"), [("0-99 4000", True), ("100-3999", False)])
@@ -121,10 +120,10 @@ def test_a_newer_set_stays_when_the_primary_no_longer_shows_its_stale_start(shar
 
 
 def test_it_also_stays_if_the_run_that_has_found_it_restarts_the_primary(shard):
-    known = set()
-    assert newer_files(shard.survey(), known)
+    known = {}
+    assert judge_files(shard.survey(), known)
     shard.start = RESTARTED
-    assert shard.report(known=known) == [("shard-data", "old")]
+    assert shard.report(known=known) == []
     assert shard.expiring() == {"old"}
     assert shard.report() == [WARNING]
 
@@ -133,7 +132,7 @@ def test_the_last_writes_of_a_replaced_primary_stay(shard):
     (shard.data / "aside/new/replaced").touch()
     shard.start = RESTARTED
     assert WARNING in shard.report()
-    assert shard.expiring() == {"old"}
+    assert "new" not in shard.expiring()
 
 
 def test_the_days_that_an_earlier_release_has_begun_are_taken_back(shard):
@@ -155,5 +154,46 @@ def test_a_set_expires_once_its_member_leads_with_these_files(shard):
 def test_an_import_that_ends_during_a_run_still_lets_its_set_expire(shard):
     for mark in ("reported", "imported"):
         (shard.data / "aside/new" / mark).touch()
-    shard.mark_disks((), DiskVerb.REPORTED, ["new"])
-    assert shard.expiring() == {"old", "new"}
+    shard.mark_disks((), DiskVerb.REPORTED, ["newer:new"])
+    assert shard.expiring() == {"new"}
+
+
+def test_sets_that_no_run_saw_before_the_primary_restarted_stay_and_are_named_each_time(shard):
+    shard.start = RESTARTED
+    for _ in range(2):
+        assert shard.report() == [("shard-data", "new"), ("shard-data", "old")]
+    assert shard.expiring() == set()
+
+
+def test_a_set_that_an_earlier_release_has_reported_still_expires(shard):
+    (shard.data / "aside/old/reported").touch()
+    shard.start = RESTARTED
+    assert shard.report() == [("shard-data", "new")]
+    assert shard.expiring() == {"old"}
+
+
+def log_until(moment):
+    return Position(moment, moment, by_write=True)
+
+
+@pytest.mark.parametrize(
+    ("role", "start", "expires"),
+    [
+        pytest.param("replica", Start(WRITTEN + 60, log_until(WRITTEN + 1)), True, id="both stopped at once"),
+        pytest.param("replica", Start(WRITTEN + 60, log_until(WRITTEN + 20)), True, id="the replica stopped first"),
+        pytest.param("replica", Start(WRITTEN - 60, log_until(WRITTEN - 70)), True, id="the primary ran on"),
+        pytest.param("replica", Start(WRITTEN + 900, log_until(WRITTEN + 800)), False, id="time for two starts"),
+        pytest.param("crashed", Start(WRITTEN - 60, log_until(WRITTEN - 70)), False, id="a former primary"),
+        pytest.param("crashed", Start(WRITTEN + 60, log_until(WRITTEN + 20)), False, id="its successor restarted"),
+    ],
+)
+def test_later_writes_of_the_primary_do_not_prove_that_it_has_the_earlier_ones(shard, role, start, expires):
+    (shard.data / "aside/new/facts").write_text(f"format 1\n{role}\naof {WRITTEN}.5 90 sum 254 2.incr.aof\n")
+    shard.start, shard.uptime = start, time.time() - start.time
+    assert (("shard-data", "new") in shard.report()) != expires
+    assert ("new" in shard.expiring()) == expires
+
+
+def test_a_set_that_appears_between_the_look_and_the_mark_stays(shard):
+    shard.mark_disks((), DiskVerb.REPORTED, ["older:old"])
+    assert shard.expiring() == {"old"}

@@ -80,6 +80,44 @@ def test_a_full_disk_loses_a_reported_set_first_and_else_the_newest(data, report
     assert run(FILES, script, data, 50) == first
 
 
+def add_sets(data, kinds):
+    """One set for each letter, the oldest first: reported, uncompared, with newer writes, or of a cut-off primary."""
+    for name, kind in zip("abcd", kinds, strict=False):
+        folder = add_set(data, name, reported=1 if kind == "r" else None)
+        if kind == "c":
+            (folder / "replaced").touch()
+        if kind == "n":
+            (folder / "facts").write_text("format 1\nnewer\n")
+
+
+@pytest.mark.parametrize(
+    ("kinds", "order"), [("ucr", "cab"), ("cuu", "cba"), ("unu", "cab"), ("uuuc", "bcad"), ("cnu", "cab")]
+)
+def test_a_full_disk_loses_the_sets_with_known_writes_last(data, kinds, order):
+    add_sets(data, kinds)
+    drops = 'rounds=1; while choose_surplus; do printf %s "${surplus##*/}"; rm -r "$surplus"; done'
+    assert run(FILES, ONE_ROUND.replace("tend_aside 6379", drops), data, 10) == order
+
+
+@pytest.mark.parametrize(("kinds", "left"), [("ucu", "abc"), ("unuu", "abd"), ("uuur", "ac"), ("cccc", "abcd")])
+def test_newer_sets_do_not_push_out_known_writes_while_the_server_can_save(data, kinds, left):
+    add_sets(data, kinds)
+    assert sets_after_a_round(data, free=200) == left
+
+
+@pytest.mark.parametrize(("rounds", "left"), [(15, True), (30, False)])
+def test_known_writes_outlast_a_short_lack_of_space(data, rounds, left):
+    add_sets(data, "c")
+    run(FILES, ONE_ROUND.replace("= 1 ]; }", f"-le {rounds} ]; }}"), data, 100, "loading:0", "", "no", "yes")
+    assert (data / "aside/a").exists() == left
+
+
+def test_an_imported_set_has_its_days_also_between_two_others(data):
+    add_sets(data, "rrr")
+    (data / "aside/b/imported").touch()
+    assert sets_after_a_round(data) == "abc"
+
+
 def test_the_days_count_only_since_the_files_were_replaced(data):
     add_set(data, "a", reported=9, replaced=1)
     assert sets_after_a_round(data) == "a"

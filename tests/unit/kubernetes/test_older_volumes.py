@@ -153,7 +153,7 @@ def test_only_the_named_volume_has_its_files_moved_aside(shard, with_identity):
 def test_only_a_set_that_is_not_newer_gets_the_mark_to_expire(shard, is_newer):
     shard.volumes.set_aside([OLDER])
     (kept,) = shard.data(OLDER).glob("aside/*")
-    shard.volumes.mark([OLDER], DiskVerb.REPORTED, [kept.name] if is_newer else [])
+    shard.volumes.mark([OLDER], DiskVerb.REPORTED, [f"{'newer' if is_newer else 'older'}:{kept.name}"])
     assert (kept / "reported").exists() != is_newer
 
 

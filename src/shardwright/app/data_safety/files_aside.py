@@ -1,6 +1,7 @@
-"""Reports the data files that servers keep aside. They expire only after a run has done that, and marked them.
+"""Reports the data files that servers keep aside, and marks those that may expire.
 
-A set with writes that the shard lacks never gets that mark: a nightly deploy must not decide that they are lost.
+Only a set whose writes the primary is known to have gets that mark. Any other set may be the only copy of some writes,
+and a nightly deploy must not decide that they are lost.
 
 A run looks before its first change, because a restart replaces the record of the primary's start. It looks again for
 its proof, because the servers that it has started may have kept files, too.
@@ -15,11 +16,11 @@ from contextlib import suppress
 
 from shardwright.app.session import Session
 from shardwright.errors import ShardwrightError
-from shardwright.members.replication.positions import SAME_WRITES
-from shardwright.members.replication.recovery import may_have_been_missed, was_missed
+from shardwright.members.replication.positions import SAME_WRITES, Order, compare_histories
+from shardwright.members.replication.recovery import STALE, may_have_been_missed, was_missed
 from shardwright.members.replication.survey import Member, ShardSurvey
 from shardwright.model.disk import Disk, Position
-from shardwright.model.kept_set import KeptSet
+from shardwright.model.kept_set import KeptSet, Verdict
 from shardwright.model.option_words import ENVIRONMENT
 from shardwright.model.report import Finding, Severity
 from shardwright.model.seat import Seat
@@ -27,24 +28,25 @@ from shardwright.platforms.hosts.platform import HostsPlatform
 from shardwright.platforms.survey_script import DiskVerb
 from shardwright.spec.model import Mode
 
-_STAYS = "the files stay until you import them or delete their directory, or until the disk fills up"
-_EXPIRES = "the guard deletes the files 3 days after a deploy reports them, or when the disk fills up"
 
-
-def newer_files(shards: Iterable[ShardSurvey], known: set[KeptSet]) -> tuple[Finding, ...]:
-    """A warning for each set of files with writes that the shard lacks, unless it is `known`. Adds these sets there."""
+def judge_files(shards: Iterable[ShardSurvey], verdicts: dict[KeptSet, Verdict]) -> tuple[Finding, ...]:
+    """Add to the run's `verdicts`. Return a warning for each set that is now found to have writes which its shard lacks."""
     texts: dict[KeptSet, str] = {}
     for shard in shards:
         for member in shard.members:
-            for path, text in _newer_sets(shard, member, known).items():
-                texts[_set_of(member, path)] = text
-    hint = _hint(texts, _STAYS)
-    unknown = [kept for kept in texts if kept not in known]
-    known.update(unknown)
-    return tuple(Finding("newer-files-aside", Severity.WARNING, kept.server, texts[kept], hint) for kept in unknown)
+            newer = _newer_sets(shard, member, verdicts)
+            for path in sorted({*member.aside, *newer}):
+                if path in newer:
+                    texts[_set_of(member, path)] = newer[path]
+                elif _is_contained(member.aside[path], shard):
+                    verdicts[_set_of(member, path)] = Verdict.OLDER
+    hint = _hint(texts)
+    new = [kept for kept in texts if verdicts.get(kept) is not Verdict.NEWER]
+    verdicts.update(dict.fromkeys(new, Verdict.NEWER))
+    return tuple(Finding("newer-files-aside", Severity.WARNING, kept.server, texts[kept], hint) for kept in new)
 
 
-def _newer_sets(shard: ShardSurvey, member: Member, known: Collection[KeptSet]) -> dict[str, str]:
+def _newer_sets(shard: ShardSurvey, member: Member, verdicts: Mapping[KeptSet, Verdict]) -> dict[str, str]:
     """The words for each set of this member that has writes which the shard lacks, by its directory."""
     primary, texts = shard.primary, {}
     for path in sorted({*member.aside, *member.replaced}):
@@ -63,9 +65,41 @@ def _newer_sets(shard: ShardSurvey, member: Member, known: Collection[KeptSet]) 
         elif member is primary and _was_loaded(member.aside[path], primary):
             continue  # this copy leads after all
         # The primary has restarted or was replaced since a run has compared them.
-        elif path in member.newer or _set_of(member, path) in known:
+        elif path in member.newer or verdicts.get(_set_of(member, path)) is Verdict.NEWER:
             texts[path] = f"an earlier primary may have had a stale disk. {member.name} keeps later files in {path}"
     return texts
+
+
+def _is_contained(position: Position, shard: ShardSurvey) -> bool:
+    """Whether the primary is known to have all writes of these files.
+
+    It is not enough that the primary has later writes: it may have taken them after a start from a stale disk, or after
+    it had replaced the server that wrote these files.
+    """
+    primary = shard.primary
+    if position.blank:
+        return True
+    if not primary.answers or not _is_of_shard(position, shard):
+        return False
+    loaded = primary.loaded.position if primary.loaded is not None else None
+    for copy in (loaded, primary.position):
+        order = compare_histories(position, copy) if copy is not None else Order.UNKNOWN
+        if order is not Order.UNKNOWN:
+            return order is not Order.NEWER
+    if _was_loaded(position, primary):
+        return True
+    # A former primary may have writes that no other server has received.
+    if not position.of_replica:
+        return False
+    # The primary has run since before the last write, so it has sent or received that write. The guard concludes the same.
+    running_since = time.time() - primary.uptime
+    if position.by_write and position.written > running_since + SAME_WRITES + position.error:
+        return True
+    if loaded is None:
+        return False
+    # Both copies end at about the same time, as after an outage. That leaves no time for a stale start in between.
+    lead = position.written - loaded.written
+    return -STALE <= lead <= (SAME_WRITES if position.by_write else STALE)
 
 
 def _is_of_shard(position: Position, shard: ShardSurvey) -> bool:
@@ -86,52 +120,58 @@ def _set_of(member: Member, path: str) -> KeptSet:
     return KeptSet(member.name, path.rpartition("/")[2])
 
 
-def _hint(sets: Iterable[KeptSet], lifetime: str) -> str:
+def _hint(sets: Iterable[KeptSet]) -> str:
     sources = " --from ".join(shlex.quote(str(kept)) for kept in sets)
     return (
-        f"{lifetime}. To add the missing keys, also those that clients have deleted since, and keep all others:  "
+        "the files stay until you import them or delete their directory, or until the disk fills up. "
+        "To add the missing keys, also those that clients have deleted since, and overwrite none:  "
         f"shardwright import {ENVIRONMENT} --from {sources}"
     )
 
 
 def may_keep_files(session: Session) -> bool:
-    """Whether the last look at the hosts or pods gives a reason to read their disks."""
+    """Whether there is a reason to read the disks, although the run has not surveyed the copies."""
     if isinstance(session.platform, HostsPlatform):
         return any(host.keeps_aside for host in session.platform.told())
-    return session.installed is not None and session.site.needs_survey()
+    if session.installed is None or not session.environment.spec.replicas:
+        return False
+    from shardwright.app.kubernetes.disks import pods_keep_files  # hosts don't need its imports
+
+    return pods_keep_files(session)
 
 
 def report_files_aside(session: Session, *, marks: bool) -> tuple[Finding, ...]:
-    """The findings about files aside that the run does not have yet. With `marks`, all but newer files may then expire."""
+    """The findings about files aside that the run does not have yet. With `marks`, it stores its verdicts with the files."""
     if session.environment.spec.mode is Mode.STANDALONE:
         return ()
     disks = look_at_disks(session, [host.name for host in session.environment.spec.hosts])
-    if not any(disk.aside for disk in disks.values()):
+    if not any(disk.aside or disk.replaced for disk in disks.values()):
         return ()
     with session.context() as context:
         shards = session.environment.mode.survey(context, lambda _: disks, time.time())
-    findings = [*newer_files(shards, session.newer_sets), *_uncompared_files(shards, session.newer_sets)]
+    verdicts = session.set_verdicts
+    findings = [*judge_files(shards, verdicts), *_uncompared_files(shards, verdicts)]
     if marks and session.installed is not None:
-        for newer, seats in _marks_due(shards, session.newer_sets).items():
-            with suppress(ShardwrightError):  # then the files stay, and the next run reports them again
-                session.site.mark_disks(seats, DiskVerb.REPORTED, newer)
+        for words, seats in _marks_due(shards, verdicts).items():
+            with suppress(ShardwrightError):  # then the files stay, and the next run judges them again
+                session.site.mark_disks(seats, DiskVerb.REPORTED, words)
     known = {finding.message for finding in session.found}
     return tuple(finding for finding in findings if finding.message not in known)
 
 
-def _marks_due(shards: Iterable[ShardSurvey], known: Collection[KeptSet]) -> dict[tuple[str, ...], list[Seat]]:
-    """The members with a set that lacks its mark, by the names of their newer sets."""
+def _marks_due(shards: Iterable[ShardSurvey], verdicts: Mapping[KeptSet, Verdict]) -> dict[tuple[str, ...], list[Seat]]:
+    """The members with a set that lacks the mark of its verdict, by the arguments of `DiskVerb.REPORTED`."""
     due: dict[tuple[str, ...], list[Seat]] = {}
     for shard in shards:
-        if not shard.primary.answers:
-            continue  # nothing was compared
         for member in shard.members:
-            newer = _newer_sets(shard, member, known).keys()
-            others = member.aside.keys() - newer
-            is_marked = others <= member.reported and member.aside.keys() & newer <= member.newer
-            if member.seat is not None and not is_marked:
-                names = tuple(_set_of(member, path).time for path in newer)
-                due.setdefault(names, []).append(member.seat)
+            marked = {Verdict.OLDER: member.reported, Verdict.NEWER: member.newer}
+            words = []
+            for path in member.aside:
+                kept = _set_of(member, path)
+                if kept in verdicts and path not in marked[verdicts[kept]]:
+                    words.append(f"{verdicts[kept]}:{kept.time}")
+            if words and member.seat is not None:
+                due.setdefault(tuple(words), []).append(member.seat)
     return due
 
 
@@ -146,16 +186,15 @@ def look_at_disks(session: Session, hosts: Collection[str]) -> Mapping[Seat, Dis
     return look_over_ssh(session.environment, hosts)
 
 
-def _uncompared_files(shards: Iterable[ShardSurvey], known: Collection[KeptSet]) -> Iterator[Finding]:
-    """Name each new set that may be newer. After a failover or a second start, nothing shows what has replaced it."""
+def _uncompared_files(shards: Iterable[ShardSurvey], verdicts: Collection[KeptSet]) -> Iterator[Finding]:
+    """Name each set without a verdict. After a failover or a second start, nothing shows what has replaced it."""
     for shard in shards:
         for member in shard.members:
-            judged = {*member.reported, *_newer_sets(shard, member, known)}
             for path, position in member.aside.items():
-                if path not in judged and not _was_loaded(position, shard.primary):
+                kept = _set_of(member, path)
+                if kept not in verdicts and path not in member.reported and not _was_loaded(position, shard.primary):
                     text = f"{member.name} keeps earlier files in {path}; if writes are missing, look for them there"
-                    hint = _hint([_set_of(member, path)], _EXPIRES)
-                    yield Finding("shard-data", Severity.INFO, member.name, text, hint)
+                    yield Finding("shard-data", Severity.INFO, member.name, text, _hint([kept]))
 
 
 def _was_loaded(position: Position, primary: Member) -> bool:

@@ -10,7 +10,7 @@ import time
 from collections.abc import Callable, Collection, Mapping, Sequence
 from dataclasses import dataclass, replace
 
-from shardwright.app.data_safety.files_aside import newer_files
+from shardwright.app.data_safety.files_aside import judge_files
 from shardwright.app.data_safety.recovery_steps import Notes, carry_out, shown
 from shardwright.app.data_safety.restore_hints import hints_of
 from shardwright.app.session import Session
@@ -69,7 +69,7 @@ class RecoveryRun:
         if not (_is_partly_down(session) or chooses):
             return
         self.plan = _look_and_plan(session)
-        session.found += newer_files((recovery.shard for recovery in self.plan.recoveries), session.newer_sets)
+        session.found += judge_files((recovery.shard for recovery in self.plan.recoveries), session.set_verdicts)
         if self.plan.refusal is not None:
             raise _with_backups(session, self.plan.refusal)
 

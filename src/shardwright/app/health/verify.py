@@ -32,10 +32,9 @@ def verify(session: Session) -> None:
         from shardwright.app.backup.owner import owner_of
 
         session.found += freshness_findings(owner_of(session.environment, session.platform), spec.backup)
-    keeps_files = may_keep_files(session)  # first: a look at the pods replaces the findings of `find_servers`
     session.find_servers()
     give_up_silent_hosts(session)
-    if keeps_files:
+    if may_keep_files(session):
         session.found += report_files_aside(session, marks=False)
     with session.context() as context:
         findings = (*session.findings(), *unfinished_findings(session, context.transport))

@@ -99,7 +99,7 @@ def set_aside(site: RunHosts, seats: Collection[Seat], *, with_identity: bool) -
     site.on_each(move)
 
 
-def mark_disks(site: RunHosts, seats: Collection[Seat], mark: DiskVerb, newer: Sequence[str]) -> None:
+def mark_disks(site: RunHosts, seats: Collection[Seat], mark: DiskVerb, verdicts: Sequence[str]) -> None:
     """See `Site.mark_disks`."""
 
     def write(host: HostInspection) -> Iterable[ShardwrightError]:
@@ -108,7 +108,7 @@ def mark_disks(site: RunHosts, seats: Collection[Seat], mark: DiskVerb, newer: S
         if not verbs:
             return
         site.session.require_lock()
-        output = site.access.shell.change(host.spec, _script(blueprint, verbs, newer), seconds=LOOK_SECONDS)
+        output = site.access.shell.change(host.spec, _script(blueprint, verbs, verdicts), seconds=LOOK_SECONDS)
         for one in verbs:
             if "marked" not in _lines_of(one, output.lines):
                 yield _unwritable(host.spec, f"{one.data} could not be marked for its guard", output)

@@ -500,11 +500,11 @@ class HostSite(RunHosts, KeepsDisks, KeepsLook, StartsServers, SwitchesBus):
 
         set_aside(self._reached(), seats, with_identity=with_identity)
 
-    def mark_disks(self, seats: Collection[Seat], mark: DiskVerb, newer: Sequence[str] = ()) -> None:
+    def mark_disks(self, seats: Collection[Seat], mark: DiskVerb, verdicts: Sequence[str] = ()) -> None:
         """See `Site.mark_disks`."""
         from shardwright.app.hosts.disks import mark_disks  # most runs don't need its imports
 
-        mark_disks(self._reached(), seats, mark, newer)
+        mark_disks(self._reached(), seats, mark, verdicts)
 
     def data_shell(self, seat: Seat) -> DataShell:
         """See `Site.data_shell`."""

@@ -43,6 +43,8 @@ from shardwright.waiting import Wait
 CONNECT_SECONDS = 10.0
 LOOK_SECONDS = 20.0
 """Time limit in seconds for a script that reads no whole files."""
+GLANCE_SECONDS = 5.0
+"""The same for the question that every deploy asks each pod."""
 EMPTY_GRACE = 10
 """Seconds for a pod without data to end. A container that is just starting may miss its signal, and use all of them."""
 ENDING_LIMIT = 20.0
@@ -101,17 +103,17 @@ class Volumes:
         # They have refused to start, and would wait ever longer.
         self._delete_pods(names, gracePeriodSeconds=EMPTY_GRACE)
 
-    def mark(self, names: Collection[str], mark: DiskVerb, newer: Sequence[str] = ()) -> None:
+    def mark(self, names: Collection[str], mark: DiskVerb, verdicts: Sequence[str] = ()) -> None:
         """See `Site.mark_disks`. Between two starts of a container, another pod has to mount the volume."""
         self.session.require_lock()
         self._pods = read_pods(self.platform.api, self.platform.spec.name)
-        unmarked = [name for name in names if "marked" not in self._run(name, name, MarkVerb.LOOK, mark, *newer)]
+        unmarked = [name for name in names if "marked" not in self._run(name, name, MarkVerb.LOOK, mark, *verdicts)]
         if not unmarked or self._has_no_claims:
             return
         with self._mounted(unmarked) as mounts:
             for name, why in mounts.failures.items():
                 raise _not_moved(name, f"no pod could mount its volume: {why}")
-            self._change(mounts, MarkVerb.LOOK, mark, *newer)
+            self._change(mounts, MarkVerb.LOOK, mark, *verdicts)
 
     @property
     def _has_no_claims(self) -> bool:
@@ -272,6 +274,27 @@ class Volumes:
         api.run_parallel(lambda pod: api.delete("Pod", pod.name, pod.uid, **options), pods)
         ids = {pod.uid for pod in pods}
         await_end(self.platform, lambda pod: pod.uid in ids, PhaseProgress(self.session.progress, "pods"))
+
+
+def pods_keep_files(session: Session) -> bool:
+    """Whether a running pod has files aside that may not expire yet. It costs one short command in each pod.
+
+    Nothing else about a pod shows them: a primary that was cut off keeps its files without a restart.
+    """
+    platform = session.platform
+    assert isinstance(platform, KubernetesPlatform)
+    sets = f"{shlex.quote(data_directory(platform.spec))}/aside/*"
+    script = f'for set in {sets}; do [ ! -f "$set/facts" ] || [ -e "$set/reported" ] || echo kept; done'
+
+    def keeps_files(pod: str) -> bool:
+        try:
+            return "kept" in PodStreams(platform.api).script(pod, script, GLANCE_SECONDS, GLANCE_SECONDS)
+        except OSError:  # a later run asks again, and the files stay
+            return False
+
+    pods = read_pods(platform.api, platform.spec.name).values()
+    names = [pod.name for pod in pods if pod.answers and not pod.serverless]
+    return any(platform.api.run_parallel(keeps_files, names))
 
 
 class PodDataShell:

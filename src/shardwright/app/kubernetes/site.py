@@ -329,9 +329,9 @@ class PodSite(AssignsVolumes, ExposesServers, Heals):
         if seats:
             self._volumes.set_aside([seat.name for seat in seats], with_identity=with_identity)
 
-    def mark_disks(self, seats: Collection[Seat], mark: DiskVerb, newer: Sequence[str] = ()) -> None:
+    def mark_disks(self, seats: Collection[Seat], mark: DiskVerb, verdicts: Sequence[str] = ()) -> None:
         """See `Site.mark_disks`."""
-        self._volumes.mark([seat.name for seat in seats], mark, newer)
+        self._volumes.mark([seat.name for seat in seats], mark, verdicts)
 
     def data_shell(self, seat: Seat) -> DataShell:
         """See `Site.data_shell`."""

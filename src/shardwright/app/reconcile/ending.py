@@ -18,6 +18,8 @@ NAMED_ERRORS = 5
 NAMED_NOTES = 20
 RISKS = ("host-loss-fatal", "rack-loss-fatal", "zone-loss-fatal", "no-failover", "writes-without-replica")
 """A report only notes these if no deploy can help. But nobody reads it here, and a lost node may be the cause."""
+WITH_HINT = ("newer-files-aside",)
+"""Warnings that only a command ends, whose arguments the user can't guess."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -94,7 +96,8 @@ def lines_of(findings: Iterable[Finding]) -> list[str]:
     """A line for each finding. Those with the same words share one, which names their subjects."""
     subjects: dict[str, list[str]] = {}
     for finding in findings:
-        subjects.setdefault(f"[{finding.code}] {finding.message}", []).append(finding.subject)
+        hint = f"; {finding.hint}" if finding.code in WITH_HINT else ""
+        subjects.setdefault(f"[{finding.code}] {finding.message}{hint}", []).append(finding.subject)
     return [f"{line} ({listed(names, 3)})" if len(names) > 1 else line for line, names in subjects.items()]
 
 
