@@ -92,7 +92,7 @@ chmod 755 /usr/sbin/policy-rc.d
 ls /usr/local/share/ca-certificates/*.crt >/dev/null 2>&1 && update-ca-certificates
 rm -f /etc/apt/sources.list
 apt-get update -q
-apt-get install -qy --no-install-recommends python3 python3-apt iputils-ping logrotate kmod
+apt-get install -qy --no-install-recommends python3 python3-apt iputils-ping logrotate kmod nftables
 rm /usr/sbin/policy-rc.d
 useradd --create-home --shell /bin/bash deploy
 for home in /root /home/deploy; do

@@ -10,6 +10,7 @@ from collections.abc import Callable, Collection
 from shardwright.app.data_safety.files_aside import may_keep_files, report_files_aside
 from shardwright.app.deploy.stages import Deploy
 from shardwright.app.down_members import offering_to_skip, refuse_down_members, skip_down_members
+from shardwright.app.hosts import new_cluster_bus
 from shardwright.app.hosts.check_passwords import config_changes
 from shardwright.app.hosts.site import HostSite
 from shardwright.app.hosts.stopped_spares import start_needed_spares
@@ -119,6 +120,9 @@ class LastPart(Deploy):
     def form(self, unproved: Collection[str]) -> None:
         """Go on once the servers run. `unproved` is what `HostSite.unproved_firewalls` said before any change."""
         site = hosts_of(self.session)
+        # The task of one host can't tell whether the cluster is new, so it has only warned.
+        if error := new_cluster_bus.refusal(site, tables_are_due=True):
+            raise error
         start_needed_spares(site)
         site.prove_firewalls(unproved)
         with offering_to_skip(self.session):

@@ -10,7 +10,7 @@ from shardwright.platforms.hosts.blueprint.model import Blueprint
 from shardwright.platforms.hosts.changes.plan import Change, Stage
 from shardwright.platforms.hosts.control.host_access import HostInspection
 from shardwright.platforms.hosts.firewall import changes, refusals, table
-from shardwright.platforms.hosts.firewall.wanted import Names
+from shardwright.platforms.hosts.firewall.wanted import NOT_FILTERED, Names
 from shardwright.platforms.hosts.script_errors import subject
 from shardwright.platforms.hosts.state.model import HostState
 
@@ -35,9 +35,13 @@ def closing(host: HostInspection, allowed: Collection[str]) -> Sequence[Change]:
     blueprint, state = host.blueprint_and_state
     if blueprint.firewall is None:
         return ()
-    for error in refusals.unreadable(host.spec, state):
+    for error in refusals.unreadable(host.spec, state, blueprint.firewall):
         raise error
-    name, rules = Names.of(blueprint).tag, changes.rules_during_deploy(blueprint.firewall, state)
+    if blueprint.firewall.is_bus_only and changes.opening_changes(blueprint, state):
+        if NOT_FILTERED not in host.warnings.values():
+            host.warn(NOT_FILTERED, "the filter of its cluster bus is not as cluster.yml says; deploy again")
+        return ()
+    name, rules = Names.of(blueprint).tag, changes.rules_during_deploy(blueprint, state)
     if found := table.difference(name, rules, state.firewall.table):
         text = f"{subject(host.spec)}: the nftables table {name} is not as the deploy left it: {found}"
         raise ApplyError("firewall-failed", text, hint="find out which program changes it, then run again")

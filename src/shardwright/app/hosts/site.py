@@ -12,7 +12,15 @@ from typing import TYPE_CHECKING, Any
 from shardwright.app.down_members import processes_on, silent_hosts
 from shardwright.app.environment import Environment
 from shardwright.app.front_end import FrontEnd
-from shardwright.app.hosts import catch_up, check_passwords, firewall, nodes_conf_copies, stopped_spares, takeover
+from shardwright.app.hosts import (
+    catch_up,
+    check_passwords,
+    firewall,
+    new_cluster_bus,
+    nodes_conf_copies,
+    stopped_spares,
+    takeover,
+)
 from shardwright.app.hosts.configure_host import inspect_host, stage_changes
 from shardwright.app.hosts.hosts_over_ssh import open_connections, through_hosts
 from shardwright.app.hosts.left_out_sentinels import refuse_missing_sentinels
@@ -346,6 +354,7 @@ class HostSite(RunHosts, KeepsDisks, KeepsLook, StartsServers, SwitchesBus):
             older_engines(starmap(host_engine, seen)),
             self.pending.bus_refusal(self._left_out) if not own else None,
             empty_start(seen) if needs_own_data else None,
+            new_cluster_bus.refusal(self) if not own else None,
             *saved_layout.other_bus_ports(spec, data),
             *saved_layout.other_addresses(spec, seen),
             *saved_layout.other_primary_name(spec, seen),
@@ -566,6 +575,7 @@ class HostSite(RunHosts, KeepsDisks, KeepsLook, StartsServers, SwitchesBus):
                 continue
             self.session.enter(_DEPLOY_STAGES[stage])
             if stage is Stage.SERVICES:
+                new_cluster_bus.refuse_before_start(self)
                 before_start()
                 self._end_pause_of_stop()
             self.change(stage.value, partial(due_changes, stage))

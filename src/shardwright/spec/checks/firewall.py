@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from shardwright.errors import SpecError
 from shardwright.spec.checks.draft import Draft, FindAddresses
-from shardwright.spec.model import ServiceManager
+from shardwright.spec.model import Mode, ServiceManager
 from shardwright.spec.model.firewall import FirewallSpec
 from shardwright.spec.model.sidecars import Listen
 from shardwright.spec.schema.document import SidecarSection
@@ -19,6 +19,12 @@ def check(draft: Draft, find_addresses: FindAddresses | None = None) -> None:
     section = draft.get("firewall", FirewallSection)
     if section is None or draft.on_kubernetes:
         return
+    extends_bus_filter = (
+        section.model_fields_set == {"members"} and draft.sections.get("mode", Mode.CLUSTER) == Mode.CLUSTER
+    )
+    if "clients" not in section.model_fields_set and not extends_bus_filter:
+        hint = "only a cluster can do without it, and then with nothing but firewall.members"
+        draft.refuse("field-missing", ("firewall", "clients"), "nothing", "a list of addresses and networks", hint)
     manager = draft.sections.get("service_manager")
     if manager in (ServiceManager.DIRECT, ServiceManager.OPENRC):
         hint = "systemd loads the rules at boot; without it, remove firewall and write your own rules"
@@ -63,7 +69,8 @@ def section_of(draft: Draft) -> FirewallSpec | None:
     if section is None:
         return None
     clients, metrics, members = (_expanded(draft, getattr(section, name)) for name in _FIELDS)
-    return FirewallSpec(clients, metrics, members, has_groups=bool(draft.group_addresses))
+    filters_clients = "clients" in section.model_fields_set
+    return FirewallSpec(clients if filters_clients else None, metrics, members, has_groups=bool(draft.group_addresses))
 
 
 def _expanded(draft: Draft, sources: list[str]) -> tuple[str, ...]:

@@ -70,8 +70,10 @@ Source = Annotated[
 
 
 class FirewallSection(Section):
-    """Who may connect, besides the hosts of the cluster."""
+    """Who may connect, besides the hosts of the cluster. With only `members`, nothing but the cluster bus is filtered."""
 
-    clients: list[Source] = Field(description="addresses and networks of the clients, such as [192.0.2.0/24]")
+    clients: list[Source] = Field(
+        default=[], description="addresses and networks of the clients, such as [192.0.2.0/24]"
+    )
     metrics: list[Source] = Field(default=[], description="addresses and networks that may reach only the exporters")
     members: list[Source] = Field(default=[], description="other addresses that the hosts connect from")

@@ -29,7 +29,7 @@ from shardwright.platforms.hosts.blueprint.model import (
 )
 from shardwright.platforms.hosts.blueprint.paths import HostPaths
 from shardwright.platforms.hosts.blueprint.template_values import HostValues, Running
-from shardwright.platforms.hosts.firewall.wanted import rules_of
+from shardwright.platforms.hosts.firewall.wanted import with_rules
 from shardwright.platforms.hosts.seats import endpoints_of
 from shardwright.spec.inventory import is_ip
 from shardwright.spec.model import ClusterSpec, ServiceManager
@@ -120,7 +120,7 @@ def blueprint(
         named_paths=named_paths.named_paths(site),
         paths_script=named_paths.script_path(site),
     )
-    return replace(made, firewall=rules_of(spec, made))
+    return with_rules(spec, made)
 
 
 def _site(spec: ClusterSpec, host: str, engine: EngineInstall, needs: Needs) -> HostValues:

@@ -29,6 +29,7 @@ from shardwright.platforms.hosts.blueprint.model import (
 )
 from shardwright.platforms.hosts.blueprint.paths import HostPaths
 from shardwright.platforms.hosts.bundle.facts import BundleFacts
+from shardwright.platforms.hosts.firewall.wanted import as_far_as_possible
 from shardwright.platforms.hosts.state.kernel_settings import allows_user_namespaces, forbids_huge_pages
 from shardwright.platforms.hosts.state.model import HostState
 from shardwright.server.start_lines import start_lines
@@ -79,7 +80,7 @@ class HostBlueprints:
         traits = _Traits(bool(state.selinux), allows_user_namespaces(state), not forbids_huge_pages(state), version)
         traits = traits._replace(kept_certificate=self._kept_certificate(host, state))
         manager = state.manager if state.manager in self._specs else next(iter(self._specs))
-        return self._blueprint(host, manager, traits)
+        return as_far_as_possible(self._blueprint(host, manager, traits), state.firewall)
 
     def _kept_certificate(self, host: HostSpec, state: HostState) -> str:
         """The host's certificate, if another checkout has issued it and it may stay. Its key never leaves the host."""

@@ -49,6 +49,7 @@ from shardwright.platforms.hosts.changes.module_trial import trial_words
 from shardwright.platforms.hosts.changes.nodes_conf import CopyNodeLists, RestoreIdentity
 from shardwright.platforms.hosts.changes.plan import Change
 from shardwright.platforms.hosts.changes.service_commands import data_pattern, log_pattern, restart_calls, start_seconds
+from shardwright.platforms.hosts.firewall.changes import is_optional
 from shardwright.platforms.hosts.firewall.wanted import Names
 from shardwright.platforms.hosts.state.host_questions import dpkg_bounds, engine_bounds, logfiles, script_text
 from shardwright.platforms.hosts.state.marks import mark_of
@@ -116,7 +117,7 @@ def batch_script(changes: Sequence[Change], blueprint: Blueprint, family: str, l
     library += [seed_library(blueprint)] if any(isinstance(c.action, Seed) for c in changes) else []
     library += [marks_library(blueprint)] if any(isinstance(c.action, RenameMark) for c in changes) else []
     library += [_as_user(blueprint)] if any(isinstance(c.action, RetireFiles) for c in changes) else []
-    if any(isinstance(c.action, FirewallChange) for c in changes):
+    if any(isinstance(c.action, FirewallChange) or is_optional(blueprint, c.action) for c in changes):
         library += [f"proof_file={shlex.quote(Names.of(blueprint).proof_file)}", script_text("firewall.sh")]
     if any(isinstance(c.action, TryModules) for c in changes):
         library += [render("sh/as_user.sh", {}), script_text("modules.sh")]
@@ -216,13 +217,14 @@ class _Writer:
 
     def step(self, number: int, change: Change) -> str:
         """The shell lines for one change."""
+        how = "try_filter" if is_optional(self.blueprint, change.action) else "step"
         match change.action:
             case File(kept=True) as file:
                 return self._call("step", number, "put_again", file.path, file.owner, file.group, file.mode)
             case File() as file:
-                return self._file(number, file)
+                return self._file(how, number, file)
             case ReplaceUsers(file):
-                return self._file(number, file, "put_users")
+                return self._file(how, number, file, "put_users")
             case Directory(path, owner, group, mode):
                 return self._call("step", number, "folder", path, owner, group, mode)
             case NamedPath(_, setting, path):
@@ -241,11 +243,11 @@ class _Writer:
             case InstallFromRepository(packages=packages, words=words):
                 return self._call("step", number, "repository_install", str(self.lock_wait), *words, *packages)
             case InstallPackages() as install:
-                return self._packages(number, install)
+                return self._packages(how, number, install)
             case InstallBundle():
                 return self._bundle(number)
             case Remove(words) | Seed(words) | FirewallChange(words):
-                return self._call("step", number, *words)
+                return self._call(how, number, *words)
             case TryModules():
                 return self._call("step", number, *trial_words(self.blueprint))
             case RenameMark(instance):
@@ -291,19 +293,19 @@ class _Writer:
     def _guard(self, how: str, number: int, *words: str) -> str:
         return self._call(how, number, "guarded", self.blueprint.guard, *words)
 
-    def _file(self, number: int, file: File, function: str = "put") -> str:
+    def _file(self, how: str, number: int, file: File, function: str = "put") -> str:
         content = base64.encodebytes(file.content.encode()).decode()
-        call = self._call("step", number, function, file.path, file.owner, file.group, file.mode)
+        call = self._call(how, number, function, file.path, file.owner, file.group, file.mode)
         ours = any(file.path == i.config for i in self.blueprint.instances)
         kept = f"remember {shlex.quote(file.path)}\n" if ours else ""
         return f"{kept}{call} <<'{_END}'\n{content}{_END}"
 
-    def _packages(self, number: int, install: InstallPackages) -> str:
+    def _packages(self, how: str, number: int, install: InstallPackages) -> str:
         engine, versions = self.blueprint.engine, install.versions
         bounds = dpkg_bounds(versions) if versions else engine_bounds(engine)
         source = (install.suite or "",) if self.family == "debian" else install.planned
         words = (str(self.lock_wait), *source, bounds, versions or engine.versions, *install.packages)
-        return self._call("step", number, f"packages_{self.family}", *words)
+        return self._call(how, number, f"packages_{self.family}", *words)
 
     def _bundle(self, number: int) -> str:
         source = self.blueprint.engine.source

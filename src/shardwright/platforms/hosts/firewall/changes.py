@@ -3,51 +3,97 @@
 A deploy changes it twice. Before any server starts, it adds new members and ports, and keeps the former ones
 (`opening_changes`): a host that `cluster.yml` no longer has may still serve slots. It takes these away only after the
 cluster is proved (`closing_changes`).
+
+A first table also admits whoever is connected to the cluster bus, so that it cuts no link: a member may connect through
+NAT or another interface. These addresses are `Rules.learned`. They go when the links show that no member needs them.
 """
 
 from __future__ import annotations
 
 import base64
 from collections.abc import Collection, Iterable, Iterator
+from ipaddress import ip_address
 
 from shardwright.model.wording import count
-from shardwright.platforms.hosts.blueprint.model import Blueprint, File, PackageSource
+from shardwright.platforms.hosts.blueprint.model import Blueprint, File
 from shardwright.platforms.hosts.changes.actions import Action, FirewallChange, InstallPackages
 from shardwright.platforms.hosts.firewall import firewalld, table, ufw
 from shardwright.platforms.hosts.firewall.rules import Opening, Rules, covers, in_order, ports_text
-from shardwright.platforms.hosts.firewall.wanted import Names, service_files
+from shardwright.platforms.hosts.firewall.wanted import Names, installs_nft, service_files
 from shardwright.platforms.hosts.state.model import HostState
 from shardwright.platforms.hosts.state.running_instances import sha256_of
 
 Step = tuple[str, Action]
 """A change in words, and its action."""
 SHOWN = 3
-
-
-def installs_nft(blueprint: Blueprint) -> bool:
-    """Whether a deploy installs nft if it is missing. With a bundle, the host may have no repository."""
-    return isinstance(blueprint.engine.source, PackageSource)
+INSTALL_NFT = InstallPackages(("nftables",), None, "any")
 
 
 def install_changes(blueprint: Blueprint, state: HostState) -> Iterator[Step]:
     """Install nft, if the rules need it."""
     if blueprint.firewall is not None and not state.firewall.has_nft and installs_nft(blueprint):
-        yield "install nftables", InstallPackages(("nftables",), None, "any")
+        yield "install nftables", INSTALL_NFT
 
 
 def opening_changes(blueprint: Blueprint, state: HostState) -> list[Step]:
-    """The changes before the servers start. If `cluster.yml` has no `firewall`, they remove what a deploy has left."""
+    """The changes before the servers start. If the host is to have no rules, they remove what a deploy has left."""
+    if blueprint.unfiltered:  # nft may fail only today, and an earlier table may still work
+        return list(_openings(blueprint, state, Rules()))
     if blueprint.firewall is None:
         return removal_changes(blueprint, state)
-    rules = rules_during_deploy(blueprint.firewall, state)
+    rules = rules_during_deploy(blueprint, state)
+    if rules.is_bus_only:  # only the old file tells the next run that `firewall` has left rules in firewalld or ufw
+        return [*_openings(blueprint, state, rules), *_table(blueprint, state, rules), *_boot(blueprint, state)]
     # The table's file comes first: it tells the next run which rules are ours, if this one is interrupted.
     return [*_table(blueprint, state, rules), *_boot(blueprint, state), *_openings(blueprint, state, rules)]
 
 
-def rules_during_deploy(wanted: Rules, state: HostState) -> Rules:
-    """The wanted rules, with the members and ports of the last deploy."""
+def rules_during_deploy(blueprint: Blueprint, state: HostState) -> Rules:
+    """The wanted rules, with the members and ports of the last deploy, and the links that they would cut."""
+    assert blueprint.firewall is not None
+    rules, earlier = blueprint.firewall, state.firewall.recorded
+    if earlier is not None:
+        rules = rules.with_members(earlier.members).with_learned(earlier.learned)
+        rules = rules.with_ports_of(earlier, _client_ports(blueprint))
+    # With `firewall.clients`, the user lists all addresses, and a cut link is a hazard.
+    if rules.is_bus_only and rules_in_force(blueprint, state) is None:
+        rules = rules.with_learned(_linked(rules, state))
+    return rules
+
+
+def rules_in_force(blueprint: Blueprint, state: HostState) -> Rules | None:
+    """The rules of the last deploy; None if the kernel does not have exactly these."""
     earlier = state.firewall.recorded
-    return wanted if earlier is None else wanted.with_members(earlier.members).with_ports_of(earlier)
+    if earlier is None or table.difference(Names.of(blueprint).tag, earlier, state.firewall.table):
+        return None
+    return earlier
+
+
+def is_own(address: str, state: HostState) -> bool:
+    """Whether packets from `address` come through the loopback interface, which no rule closes."""
+    return address in state.own or ip_address(address).is_loopback
+
+
+def _linked(rules: Rules, state: HostState) -> set[str]:
+    """The addresses that are connected to the cluster bus."""
+    peers = (peer for peer in state.firewall.peers if peer.established and peer.port in rules.bus_ports)
+    return {peer.address for peer in peers if not is_own(peer.address, state)}
+
+
+def _client_ports(blueprint: Blueprint) -> list[int]:
+    return [port for instance in (*blueprint.instances, *blueprint.sidecars) for port in instance.client_ports]
+
+
+def _still_needed(blueprint: Blueprint, state: HostState) -> tuple[str, ...]:
+    """The learned addresses that a member may still need. A link that is down now proves nothing about its address."""
+    assert blueprint.firewall is not None
+    rules = rules_during_deploy(blueprint, state)
+    linked = _linked(rules, state)
+    if all(linked.intersection(addresses) for addresses in blueprint.linked_hosts):
+        return ()
+    if set(rules.members) - set(blueprint.firewall.members):  # a host has left, and the others are proved to be linked
+        return tuple(address for address in rules.learned if address in linked)
+    return rules.learned
 
 
 def final_rules(blueprint: Blueprint, state: HostState, kept: Iterable[str] = ()) -> Rules:
@@ -57,16 +103,17 @@ def final_rules(blueprint: Blueprint, state: HostState, kept: Iterable[str] = ()
     """
     assert blueprint.firewall is not None
     rules, earlier = blueprint.firewall.with_members(kept), state.firewall.recorded
+    rules = rules.with_learned(_still_needed(blueprint, state))
     unnamed = set(state.adopted) - {instance.endpoint.port for instance in blueprint.instances}
-    return rules.with_ports_of(earlier) if unnamed and earlier is not None else rules
+    return rules.with_ports_of(earlier, _client_ports(blueprint)) if unnamed and earlier is not None else rules
 
 
 def former(blueprint: Blueprint, state: HostState) -> str:
     """The members and ports that a deploy takes away at its end, in words; empty if there are none."""
     if blueprint.firewall is None:
         return ""
-    now, then = rules_during_deploy(blueprint.firewall, state), final_rules(blueprint, state)
-    words = list(in_order(set(now.members) - set(then.members)))
+    now, then = rules_during_deploy(blueprint, state), final_rules(blueprint, state)
+    words = list(in_order(set(now.member_sources) - set(then.member_sources)))
     if ports := ports_text(set(now.ports) - set(then.ports)):
         words.append(f"port {ports}")
     return ", ".join(words)
@@ -101,6 +148,15 @@ def closing_changes(blueprint: Blueprint, state: HostState, kept: Collection[str
     return steps
 
 
+def is_optional(blueprint: Blueprint, action: Action) -> bool:
+    """Whether a deploy goes on if this action fails. The default rules must not keep it from repairing a cluster."""
+    if blueprint.firewall is None or not blueprint.firewall.is_bus_only:
+        return False
+    if isinstance(action, FirewallChange):
+        return not action.rules
+    return action == INSTALL_NFT or (isinstance(action, File) and action.path in Names.of(blueprint).paths)
+
+
 def removal_changes(blueprint: Blueprint, state: HostState) -> list[Step]:
     """The changes that remove all of our rules and files."""
     names = Names.of(blueprint)
@@ -124,7 +180,7 @@ def _table(blueprint: Blueprint, state: HostState, rules: Rules) -> Iterator[Ste
 
 
 def _sources(rules: Rules) -> str:
-    return _listed([count(len(rules.members), "member"), *rules.clients, *rules.metrics])
+    return _listed([count(len(rules.members), "member"), *rules.learned, *rules.clients, *rules.metrics])
 
 
 def _file_difference(file: File, state: HostState) -> str:

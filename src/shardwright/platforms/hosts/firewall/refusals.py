@@ -3,16 +3,14 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
-from ipaddress import ip_address
 
 from shardwright.errors import ObservationError, PlanError, ShardwrightError
 from shardwright.model.hazard_kind import HazardKind
 from shardwright.model.plan import Hazard
 from shardwright.platforms.hosts.blueprint.model import Blueprint
-from shardwright.platforms.hosts.firewall import table
-from shardwright.platforms.hosts.firewall.changes import installs_nft, rules_during_deploy
+from shardwright.platforms.hosts.firewall.changes import is_own, rules_during_deploy, rules_in_force
 from shardwright.platforms.hosts.firewall.rules import Rules, in_order, ports_text
-from shardwright.platforms.hosts.firewall.wanted import Names
+from shardwright.platforms.hosts.firewall.wanted import Names, installs_nft
 from shardwright.platforms.hosts.script_errors import subject
 from shardwright.platforms.hosts.state.model import HostState
 from shardwright.platforms.hosts.state.running_instances import is_running
@@ -21,10 +19,14 @@ from shardwright.spec.model import HostSpec, ServiceManager
 SHOWN = 5
 
 
-def unreadable(host: HostSpec, state: HostState) -> Iterator[ShardwrightError]:
-    """An error if a firewall did not answer: then we don't know which rules it has."""
-    if state.firewall.failures:
-        text = f"{subject(host)}: its firewall can't be read: {'; '.join(state.firewall.failures)}"
+def unreadable(host: HostSpec, state: HostState, wanted: Rules | None = None) -> Iterator[ShardwrightError]:
+    """An error if a firewall did not answer: then we don't know which rules it has. The default rules stop no run."""
+    now = state.firewall
+    failures = list(now.failures)
+    if now.nft_refusal and any(rules is not None and not rules.is_bus_only for rules in (wanted, now.recorded)):
+        failures.insert(0, now.nft_refusal)
+    if failures:
+        text = f"{subject(host)}: its firewall can't be read: {'; '.join(failures)}"
         yield ObservationError("firewall-unreadable", text, hint="run that command there as root, and fix what it says")
 
 
@@ -37,9 +39,9 @@ def refusals(host: HostSpec, blueprint: Blueprint, state: HostState, origin: str
         state: of that host.
         origin: the address from which this machine connects to the host's servers; empty if it does not.
     """
-    yield from unreadable(host, state)
+    yield from unreadable(host, state, blueprint.firewall)
     rules, now, who = blueprint.firewall, state.firewall, subject(host)
-    if rules is None:
+    if rules is None or rules.is_bus_only:
         return
     if blueprint.manager is not ServiceManager.SYSTEMD:
         text = f"{who}: firewall needs root and systemd, and its servers would run with {blueprint.manager.value}"
@@ -65,7 +67,7 @@ def _cut_off(host: HostSpec, rules: Rules, state: HostState, origin: str) -> Ite
     if not host.ssh.jump and state.firewall.ssh[1:] == (host.address,):
         addresses.insert(0, state.firewall.ssh[0])
     port = rules.client_ports[0]
-    if not any(_is_own(address, state) or rules.admits(address, port) for address in addresses):
+    if not any(is_own(address, state) or rules.admits(address, port) for address in addresses):
         seen = " or ".join(dict.fromkeys(addresses))
         yield PlanError(
             "firewall-cuts-off-run",
@@ -77,16 +79,14 @@ def _cut_off(host: HostSpec, rules: Rules, state: HostState, origin: str) -> Ite
 
 def hazards(blueprint: Blueprint, state: HostState) -> Iterator[Hazard]:
     """A hazard if the changes before the servers start would lock somebody out."""
-    if blueprint.firewall is None:
+    if blueprint.firewall is None or blueprint.firewall.is_bus_only:
         yield from _closed_by_removal(blueprint, state)
         return
-    now, rules = state.firewall, rules_during_deploy(blueprint.firewall, state)
-    earlier = now.recorded
-    if earlier is None or table.difference(Names.of(blueprint).tag, earlier, now.table):
-        earlier = Rules()  # nothing is known to be closed
+    now, rules = state.firewall, rules_during_deploy(blueprint, state)
+    earlier = rules_in_force(blueprint, state) or Rules()  # without them, nothing is known to be closed
     # After a removal, the kernel still lists the last clients for a minute.
     serving = any(is_running(instance, state, blueprint.manager) for instance in blueprint.instances)
-    peers = (peer for peer in now.peers if (serving or peer.established) and not _is_own(peer.address, state))
+    peers = (peer for peer in now.peers if (serving or peer.established) and not is_own(peer.address, state))
     admitted = (peer for peer in peers if earlier.admits(peer.address, peer.port))
     if cut := [peer for peer in admitted if not rules.admits(peer.address, peer.port)]:
         addresses = in_order(peer.address for peer in cut)
@@ -110,12 +110,7 @@ def _closed_by_removal(blueprint: Blueprint, state: HostState) -> Iterator[Hazar
     programs = " and ".join(name for name, rules in used.items() if rules)
     if programs and any(is_running(instance, state, blueprint.manager) for instance in blueprint.instances):
         text = (
-            f"cluster.yml no longer has firewall, so the deploy would remove its rules from {programs}: clients and "
+            f"cluster.yml no longer has firewall.clients, so the deploy would remove its rules from {programs}: clients and "
             f"members can't connect then, unless your own rules open port {ports_text(ports)}"
         )
         yield Hazard(HazardKind.LOCKS_OUT_CLIENTS, blueprint.host, text)
-
-
-def _is_own(address: str, state: HostState) -> bool:
-    """Whether packets from `address` come through the loopback interface, which no rule closes."""
-    return address in state.own or ip_address(address).is_loopback

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Collection, Iterable, Iterator
 from dataclasses import dataclass, replace
 from functools import cache
 from ipaddress import ip_network
@@ -29,6 +29,10 @@ class Rules:
     """Ports and sources, all sorted. A source is an IP address or a network.
 
     `members` may reach all ports, `clients` all but `bus_ports`, and `metrics` only `metrics_ports`.
+
+    Attributes:
+        learned: further addresses of members, which a deploy has seen and `cluster.yml` does not have.
+        destinations: the host's addresses on which the ports are closed; empty for all of them.
     """
 
     client_ports: tuple[int, ...] = ()
@@ -37,6 +41,18 @@ class Rules:
     members: tuple[str, ...] = ()
     clients: tuple[str, ...] = ()
     metrics: tuple[str, ...] = ()
+    learned: tuple[str, ...] = ()
+    destinations: tuple[str, ...] = ()
+
+    @property
+    def is_bus_only(self) -> bool:
+        """Whether these are the default rules, which close only the cluster bus."""
+        return not self.client_ports
+
+    @property
+    def member_sources(self) -> tuple[str, ...]:
+        """Who may reach all ports."""
+        return in_order((*self.members, *self.learned)) if self.learned else self.members
 
     @property
     def ports(self) -> tuple[int, ...]:
@@ -46,15 +62,17 @@ class Rules:
     def sources_of(self, port: int) -> tuple[str, ...]:
         """Who may reach `port`, which is one of `ports`."""
         if port in self.bus_ports:
-            return self.members
-        return (*self.members, *self.clients, *(self.metrics if port in self.metrics_ports else ()))
+            return self.member_sources
+        return (*self.member_sources, *self.clients, *(self.metrics if port in self.metrics_ports else ()))
 
     def admits(self, address: str, port: int) -> bool:
         """Whether `address` may reach `port`. Other ports than ours are not closed to anybody."""
         return port not in self.ports or covers(self.sources_of(port), address)
 
     def openings(self) -> tuple[Opening, ...]:
-        """The rules for a firewall that rejects everything else."""
+        """The rules for a firewall that rejects everything else. The default rules leave it alone."""
+        if self.is_bus_only:
+            return ()
         kinds = (self.client_ports, self.metrics_ports, self.bus_ports)
         ranges = (ends for ports in kinds for ends in port_ranges(ports))
         found = (Opening(source, first, last) for first, last in ranges for source in self.sources_of(first))
@@ -64,12 +82,19 @@ class Rules:
         """These rules with more members."""
         return replace(self, members=in_order((*self.members, *members)))
 
-    def with_ports_of(self, earlier: Rules) -> Rules:
-        """These rules with the ports that only `earlier` has."""
+    def with_learned(self, addresses: Iterable[str]) -> Rules:
+        """These rules with more addresses of members, apart from those that they admit already."""
+        unknown = (address for address in addresses if not covers(self.members, address))
+        return replace(self, learned=in_order((*self.learned, *unknown)))
+
+    def with_ports_of(self, earlier: Rules, reused: Collection[int] = ()) -> Rules:
+        """These rules with the ports that only `earlier` has, except those that are `reused` for something else."""
 
         def both(ours: tuple[int, ...], theirs: tuple[int, ...]) -> tuple[int, ...]:
-            return tuple(sorted({*ours, *(port for port in theirs if port not in self.ports)}))
+            return tuple(sorted({*ours, *(port for port in theirs if port not in (*self.ports, *reused))}))
 
+        if self.is_bus_only:
+            return replace(self, bus_ports=both(self.bus_ports, earlier.bus_ports))
         return replace(
             self,
             client_ports=both(self.client_ports, earlier.client_ports),

@@ -22,18 +22,20 @@ class Peer(NamedTuple):
 
 @dataclass(frozen=True, slots=True)
 class FirewallState:
-    """The firewalls of a host. It is empty if the cluster has no `firewall`, and no deploy has left one.
+    """The firewalls of a host. It is empty if the host is to have no rules, and no deploy has left any.
 
     Attributes:
         has_nft: whether the program nft is installed.
+        nft_refusal: why we can't use nftables, in the words of nft if there is one; empty if nothing is known.
         table: the lines of our table in the kernel; empty if it is not loaded.
         recorded: the rules in our file; None if there is none.
         enabled: whether our unit starts at boot.
         ssh: the addresses of both ends of our ssh connection, client first, as the host sees them; empty if unknown.
-        failures: what programs said that could not be asked.
+        failures: what firewalld and ufw said if they could not be asked.
     """
 
     has_nft: bool = False
+    nft_refusal: str = ""
     table: tuple[str, ...] = ()
     recorded: Rules | None = None
     enabled: bool = False
@@ -55,6 +57,7 @@ def parse_firewall(rows: Iterable[Sequence[str]], peers: Iterable[Peer]) -> Fire
     zones = parse_zones((key.removeprefix("zones-"), text) for key, text in pairs if key.startswith("zones-"))
     return FirewallState(
         has_nft="nft" in last,
+        nft_refusal=" ".join(last.get("nft-refused", "").split()),
         table=texts("table"),
         recorded=recorded_rules(last.get("record", "")),
         enabled="enabled" in last,

@@ -27,6 +27,7 @@ def table_text(name: str, rules: Rules) -> str:
         "clients": rules.clients,
         "metrics": rules.metrics,
     }
+    record |= {key: value for key, value in (("learned", rules.learned), ("destinations", rules.destinations)) if value}
     values = {"name": name, "record": RECORD + json.dumps(record), "lines": list(_lines(name, rules))}
     return render("firewall/table.nft.j2", values)
 
@@ -37,7 +38,8 @@ def recorded_rules(comment: str) -> Rules | None:
         record = json.loads(comment.removeprefix(RECORD))
         ports = (tuple(sorted(map(int, record[key]))) for key in ("client_ports", "metrics_ports", "bus_ports"))
         sources = (in_order(map(str, record[key])) for key in ("members", "clients", "metrics"))
-        return Rules(*ports, *sources)  # type: ignore[arg-type]
+        optional = (in_order(map(str, record.get(key, ()))) for key in ("learned", "destinations"))
+        return Rules(*ports, *sources, *optional)  # type: ignore[arg-type]
     except (ValueError, LookupError, TypeError):
         return None
 
@@ -66,13 +68,13 @@ def _lines(name: str, rules: Rules) -> Iterator[str]:
     """Each chain returns its sources, and passes all others on to the next one. The last one drops them."""
     ports = {"members": rules.bus_ports, "clients": rules.client_ports, "metrics": rules.metrics_ports}
     entry = ["type filter hook input priority filter; policy accept;", 'iif "lo" return']
-    entry += [f"tcp dport {_set(numbers)} jump {chain}" for chain, numbers in ports.items() if numbers]
-    chains = {
-        "input": entry,
-        "members": [*_returns(rules.members), "drop"],
-        "clients": [*_returns(rules.clients), "goto members"],
-        "metrics": [*_returns(rules.metrics), "goto clients"],
-    }
+    jumps = [f"tcp dport {_set(numbers)} jump {chain}" for chain, numbers in ports.items() if numbers]
+    if rules.destinations:
+        jumps = [f"{match} {jump}" for match in _matches("daddr", rules.destinations) for jump in jumps]
+    chains = {"input": [*entry, *jumps], "members": [*_returns(rules.member_sources), "drop"]}
+    if not rules.is_bus_only:
+        chains["clients"] = [*_returns(rules.clients), "goto members"]
+        chains["metrics"] = [*_returns(rules.metrics), "goto clients"]
     yield f"table inet {name} {{"
     for chain, statements in chains.items():
         yield f"    chain {chain} {{"
@@ -82,11 +84,15 @@ def _lines(name: str, rules: Rules) -> Iterator[str]:
 
 
 def _returns(sources: Sequence[str]) -> Iterator[str]:
+    return (f"{match} return" for match in _matches("saddr", sources))
+
+
+def _matches(field: str, sources: Sequence[str]) -> Iterator[str]:
     for family in ("ip", "ip6"):
         ours = [source for source in sources if (":" in source) == (family == "ip6")]
         if addresses := [source for source in ours if "/" not in source]:
-            yield f"{family} saddr {_set(addresses)} return"
-        yield from (f"{family} saddr {source} return" for source in ours if "/" in source)
+            yield f"{family} {field} {_set(addresses)}"
+        yield from (f"{family} {field} {source}" for source in ours if "/" in source)
 
 
 def _set(elements: Sequence[object]) -> str:

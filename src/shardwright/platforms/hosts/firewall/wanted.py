@@ -3,14 +3,20 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
+from ipaddress import ip_address
 
 from shardwright.model.placement import NeededPorts
-from shardwright.platforms.hosts.blueprint.model import Blueprint, File, Instance
+from shardwright.platforms.hosts.blueprint.model import Blueprint, File, Instance, PackageSource
 from shardwright.platforms.hosts.firewall.rules import Rules, in_order, ports_text
+from shardwright.platforms.hosts.firewall.state import FirewallState
 from shardwright.rendering import render
-from shardwright.spec.model import ClusterSpec, HostSpec, Transport
+from shardwright.spec.inventory import is_ip
+from shardwright.spec.model import ClusterSpec, HostSpec, ServiceManager, Transport
 from shardwright.spec.model.sidecars import Listen
+
+NOT_FILTERED = "bus-not-filtered"
+"""The code of the warning about a host without the default rules."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -54,17 +60,52 @@ class Names:
         return self.unit_file, self.drop_in, self.proof_file, self.table_file
 
 
-def rules_of(spec: ClusterSpec, blueprint: Blueprint) -> Rules | None:
-    """The rules for the host of `blueprint`; None if `spec` has no `firewall`. Leaving hosts are members, too."""
-    if spec.firewall is None:
+def with_rules(spec: ClusterSpec, blueprint: Blueprint) -> Blueprint:
+    """The blueprint with the rules for its host, if it is to have any. Leaving hosts are members, too."""
+    rules = _rules(spec, blueprint)
+    if rules is None:
+        return blueprint
+    if rules.is_bus_only and blueprint.manager is not ServiceManager.SYSTEMD:
+        return replace(blueprint, unfiltered="its servers are not run by systemd, or the deploy is not root there")
+    # The servers of one host are linked, too.
+    linked = (host for host in spec.hosts if host.name != blueprint.host or (host.announce and host.ports[1:]))
+    return replace(blueprint, firewall=rules, linked_hosts=tuple(map(_addresses, linked)))
+
+
+def as_far_as_possible(blueprint: Blueprint, state: FirewallState) -> Blueprint:
+    """The blueprint without the default rules, if its host turns out to be unable to load them."""
+    if blueprint.firewall is None or not blueprint.firewall.is_bus_only:
+        return blueprint
+    if state.nft_refusal:
+        return replace(blueprint, firewall=None, unfiltered=f"it can't use nftables ({state.nft_refusal})")
+    if not state.has_nft and not installs_nft(blueprint):
+        return replace(blueprint, firewall=None, unfiltered="it lacks the package nftables")
+    return blueprint
+
+
+def installs_nft(blueprint: Blueprint) -> bool:
+    """Whether a deploy installs nft if it is missing. With a bundle, the host may have no repository."""
+    return isinstance(blueprint.engine.source, PackageSource)
+
+
+def _rules(spec: ClusterSpec, blueprint: Blueprint) -> Rules | None:
+    if spec.firewall is None and spec.security.trusted_network:
         return None
     ports = _ports(spec, blueprint)
-    members = (address for host in spec.hosts for address in _addresses(host))
+    hosts = [address for host in spec.hosts for address in _addresses(host)]
+    members = in_order((*hosts, *(spec.firewall.members if spec.firewall is not None else ())))
+    if spec.firewall is None or spec.firewall.clients is None:
+        listening = [listener.ip for listener in blueprint.listeners if not listener.ip.is_loopback]
+        if not listening or not ports["cluster bus"]:
+            return None
+        # On another address of the host, the same port may belong to another deployment or program.
+        destinations = () if any(ip.is_unspecified for ip in listening) else in_order(map(str, listening))
+        return Rules(bus_ports=tuple(sorted(ports["cluster bus"])), members=members, destinations=destinations)
     return Rules(
         client_ports=tuple(sorted(port for kind in ("client", "Sentinel", "haproxy") for port in ports[kind])),
         metrics_ports=tuple(sorted(ports["exporter"])),
         bus_ports=tuple(sorted(ports["cluster bus"])),
-        members=in_order((*members, *spec.firewall.members)),
+        members=members,
         clients=in_order(spec.firewall.clients),
         metrics=in_order(spec.firewall.metrics),
     )
@@ -72,7 +113,8 @@ def rules_of(spec: ClusterSpec, blueprint: Blueprint) -> Rules | None:
 
 def needed_ports(spec: ClusterSpec, blueprint: Blueprint) -> tuple[NeededPorts, ...]:
     """The ports that users must open themselves; empty if the deploy does that, or if no other host can connect."""
-    if spec.firewall is not None or all(listener.ip.is_loopback for listener in blueprint.listeners):
+    opens_ports = spec.firewall is not None and spec.firewall.clients is not None
+    if opens_ports or all(listener.ip.is_loopback for listener in blueprint.listeners):
         return ()
     control = ", this machine" if spec.transport is Transport.DIRECT else ""
     sources = {
@@ -97,7 +139,7 @@ def service_files(blueprint: Blueprint) -> tuple[File, ...]:
 
 def _addresses(host: HostSpec) -> tuple[str, ...]:
     """The addresses that other hosts may see when this one connects."""
-    return host.addresses
+    return tuple(str(ip_address(address)) for address in host.addresses if is_ip(address))
 
 
 def _ports(spec: ClusterSpec, blueprint: Blueprint) -> dict[str, list[int]]:

@@ -10,6 +10,22 @@ firewall() { # <command>...
     refuse firewall-failed "$1: $(printf '%s\n' "$said" | head -n 3 | tr '\n' ' ')" "fix what it says, then run again"
 }
 
+# Like `try`, for the default rules. After one failure, the others are left out: one warning says it all.
+try_filter() { # <number> <function> <argument>...
+  [ -z "${no_filter-}" ] || return 0
+  case $2 in packages_*) ;; *) command -v nft >/dev/null || return 0 ;; esac # its installation has failed, and warned
+  number=$1
+  shift
+  watch_denials
+  if words=$("$@" 2>&1); then
+    line did "$number" "$words"
+  else
+    no_filter=yes
+    words=$(printf %s "$words" | tail -n 4 | sed 's/^\[[a-z-]*\] //; s/; hint: .*//')
+    failed warn "[bus-not-filtered] the filter of its cluster bus could not be set up: $words; hint: fix that, and deploy again"
+  fi
+}
+
 load_table() { # <file> <its text as base64>: the file is replaced only if the kernel would take it
   printf %s "$2" | base64 -d >"$work/table.nft" || return 1
   firewall nft -c -f "$work/table.nft"

@@ -1,8 +1,9 @@
 # shellcheck shell=sh
 # Reads the firewalls of a host, and changes nothing. Prints lines of `firewall`, a key and a text, with tabs between them.
-# Arguments: the name of our table, its file, its unit, the priority of our rules in firewalld, our ports in hexadecimal.
+# Arguments: the name of our table, its file, its unit, the priority of our rules in firewalld, our ports in hexadecimal,
+# and `all` if firewalld and ufw are to have rules.
 
-tag=$1 file=$2 unit=$3 priority=$4 ports=$5
+tag=$1 file=$2 unit=$3 priority=$4 ports=$5 scope=$6
 PATH=$PATH:/usr/sbin:/sbin
 
 say() { printf 'firewall\t%s\t%s\n' "$1" "${2-}"; }
@@ -21,12 +22,27 @@ exec 4>&1
 
 if command -v nft >/dev/null; then
   say nft
-  if ask tables nft list tables | grep -q "table inet $tag\$"; then ask table nft list table inet "$tag"; fi
+  if ! tables=$(timeout 60 nft list tables 2>&1 </dev/null); then
+    echo "nft list tables: ${tables:-it failed, or took more than 60 s}" | head -n 1 | rows nft-refused
+  elif printf '%s\n' "$tables" | grep -q "table inet $tag\$"; then
+    ask table nft list table inet "$tag"
+  elif ! said=$(timeout 60 nft -c "table inet $tag { chain input { type filter hook input priority filter; }; }" 2>&1 </dev/null); then
+    echo "nft: ${said:-it failed, or took more than 60 s}" | head -n 1 | rows nft-refused
+  fi
+elif grep -qs '^CapEff:.*[02468ace]...$' /proc/self/status; then
+  say nft-refused 'root lacks CAP_NET_ADMIN there'
 fi
 grep -s '^# rules ' "$file" | rows record
 if systemctl -q is-enabled "$unit" 2>/dev/null; then say enabled; fi
 
-if systemctl -q is-active firewalld.service 2>/dev/null; then
+# Rules for the bus alone are only in our table. But an earlier deploy may have had others.
+if [ -e "$file" ] || [ -e "/etc/systemd/system/$unit" ]; then
+  grep -qs '^# rules .*"client_ports": \[\]' "$file" || scope=all
+fi
+
+if [ "$scope" != all ]; then
+  :
+elif systemctl -q is-active firewalld.service 2>/dev/null; then
   # Side by side, because each is slow. `rows` writes whole lines.
   ask default-zone firewall-cmd --get-default-zone &
   ask zones-runtime firewall-cmd --list-all-zones &
@@ -36,7 +52,7 @@ elif command -v firewall-offline-cmd >/dev/null && grep -qs "priority=\"$priorit
   ask zones-offline firewall-offline-cmd --list-all-zones
 fi
 
-if command -v ufw >/dev/null; then
+if [ "$scope" = all ] && command -v ufw >/dev/null; then
   if grep -qsi '^ENABLED=.\{0,1\}yes' /etc/ufw/ufw.conf; then ask ufw ufw status | grep Status:; fi
   if grep -qsi '^IPV6=.\{0,1\}yes' /etc/default/ufw; then set -- /etc/ufw/user6.rules; else set --; say ufw-without-ipv6; fi
   grep -hs '^### tuple ###' /etc/ufw/user.rules "$@" | rows ufw-rule

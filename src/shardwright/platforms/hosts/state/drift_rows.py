@@ -26,7 +26,7 @@ from shardwright.platforms.hosts.changes.actions import (
     TryModules,
 )
 from shardwright.platforms.hosts.changes.plan import Change, changes
-from shardwright.platforms.hosts.firewall.changes import former
+from shardwright.platforms.hosts.firewall.changes import INSTALL_NFT, former
 from shardwright.platforms.hosts.state.data_directories import other_servers, stop_hint
 from shardwright.platforms.hosts.state.kernel_settings import is_unchangeable, own_settings
 from shardwright.platforms.hosts.state.model import HostState, PathState
@@ -78,6 +78,8 @@ def _of(change: Change, blueprint: Blueprint, state: HostState) -> Iterator[Drif
         case KernelSetting():
             now = dict(state.kernel)[action.path].value
             yield _drift("drift-kernel", Truth.KERNEL, host, action.name, action.value, now)
+        case InstallPackages() if action == INSTALL_NFT:
+            yield _firewall_change(FirewallChange((), "nftables", "installed", "absent"), host)
         case InstallPackages() | InstallBundle():
             wanted = f"{blueprint.engine.product} {blueprint.engine.versions}"
             yield _drift("drift-engine", Truth.ENGINE, host, blueprint.engine.server, wanted, state.engine or "absent")
@@ -207,6 +209,7 @@ def _firewall_rows(blueprint: Blueprint, state: HostState) -> Iterator[Drift]:
     host = blueprint.host
     if left := former(blueprint, state):
         yield Drift("drift-firewall", Truth.FIREWALL, host, "former rules", "none", left, Fix.DEPLOY, _DEPLOY)
-    for failure in state.firewall.failures:
+    refusal = state.firewall.nft_refusal if blueprint.firewall or state.firewall.recorded else ""
+    for failure in filter(None, (refusal, *state.firewall.failures)):
         hint = "run that command there as root, and fix what it says"
         yield Drift("firewall-unreadable", Truth.FIREWALL, host, "firewall", "an answer", failure, Fix.PERSON, hint)

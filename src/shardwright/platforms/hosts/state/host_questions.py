@@ -60,15 +60,17 @@ def look_script(blueprints: Iterable[Blueprint]) -> str:
         "gather.sh",
     )
     gather = shlex.quote("".join(map(script_text, names)))
-    return f'{settings}\nSELF={gather}; export SELF\n{_firewall(blueprints[0])}\nsh -c "$SELF" gather main\n'
+    return f'{settings}\nSELF={gather}; export SELF\n{_firewall(blueprints)}\nsh -c "$SELF" gather main\n'
 
 
-def _firewall(blueprint: Blueprint) -> str:
-    """The command that reads the firewalls. Without `firewall`, it runs only if an earlier deploy has left rules."""
+def _firewall(blueprints: tuple[Blueprint, ...]) -> str:
+    """The command that reads the firewalls. If no rules are wanted, it runs only if an earlier deploy has left some."""
+    blueprint = next((one for one in blueprints if one.firewall is not None), blueprints[0])
     names, rules = Names.of(blueprint), blueprint.firewall
     ports = " ".join(f"{port:04X}" for port in rules.ports) if rules is not None else ""
-    words = (script_text("firewall_look.sh"), "firewall", names.tag, names.table_file, names.unit, str(PRIORITY), ports)
-    command = f"sh -c {shlex.join(words)} </dev/null"
+    scope = "bus" if rules is None or rules.is_bus_only else "all"
+    words = (names.tag, names.table_file, names.unit, str(PRIORITY), ports, scope)
+    command = f"sh -c {shlex.quote(script_text('firewall_look.sh'))} firewall {shlex.join(words)} </dev/null"
     if rules is not None:
         return f'[ "$(id -u)" != 0 ] || {command}'
     return f"if [ -e {shlex.quote(names.table_file)} ] || [ -e {names.unit_file} ]; then {command}; fi"

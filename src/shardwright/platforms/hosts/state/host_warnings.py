@@ -8,6 +8,7 @@ from shardwright.engines.product import USUAL_CLIENTS
 from shardwright.engines.values import bytes_of
 from shardwright.model.option_words import ENVIRONMENT
 from shardwright.platforms.hosts.blueprint.model import Blueprint, Instance
+from shardwright.platforms.hosts.firewall.wanted import NOT_FILTERED
 from shardwright.platforms.hosts.state.confined_clients import socket_warnings
 from shardwright.platforms.hosts.state.host_questions import disk_place
 from shardwright.platforms.hosts.state.listeners import taken_address_warnings
@@ -45,6 +46,12 @@ def host_warnings(spec: ClusterSpec, blueprint: Blueprint, state: HostState) -> 
         found.append(("selinux-label", "SELinux is on, and restorecon is missing: install policycoreutils there"))
     for text in _unprotected(state):
         found.append(("path-not-protected", text))
+    if blueprint.unfiltered and spec.tls is None:
+        text = (
+            f"anyone who reaches its cluster bus can join the cluster, and get its keys and password: {blueprint.unfiltered}. "
+            "Change that, or set  tls: true. If your network keeps others out, set  security.trusted_network: true"
+        )
+        found.append((NOT_FILTERED, text))
     found += _memory(spec, blueprint, state)
     found += _smaller_share(spec, blueprint.host)
     found += system_program_warnings(blueprint, state)
