@@ -6,7 +6,6 @@ nothing. In doubt, it is not new: then the run goes on, with the warning of the 
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator
 from contextlib import closing
 
 from shardwright.app.hosts.run_hosts import RunHosts
@@ -15,10 +14,11 @@ from shardwright.model.unprotected_bus import unprotected_bus
 from shardwright.model.wire import Silence
 from shardwright.model.wording import listed
 from shardwright.parallel import run_parallel
+from shardwright.platforms.hosts.blueprint.model import Blueprint
 from shardwright.platforms.hosts.control.host_access import HostInspection
-from shardwright.platforms.hosts.firewall.changes import rules_in_force
 from shardwright.platforms.hosts.firewall.wanted import NOT_FILTERED
 from shardwright.platforms.hosts.state.data_directories import awaits_mount
+from shardwright.platforms.hosts.state.model import HostState
 from shardwright.platforms.hosts.state.running_instances import is_running
 from shardwright.platforms.hosts.takeover.old_servers import old_servers
 from shardwright.server.replies import parse_fields
@@ -29,15 +29,27 @@ ASK_SECONDS = 5.0
 
 
 def refusal(hosts: RunHosts, *, tables_are_due: bool = False) -> PlanError | None:
-    """The error if a host can't filter the bus of a new cluster. With `tables_are_due`, also if it has not loaded its rules."""
+    """The error if a host can't filter the bus of a new cluster; with `tables_are_due`, if it does not."""
     spec = hosts.access.spec
     if spec.tls is not None or spec.security.trusted_network or is_restoring(spec.security):
         return None
     seen = [host for host in hosts.included if host.seen is not None]
+    doubtful = [host for host in seen if _is_doubtful(*host.blueprint_and_state, tables_are_due=tables_are_due)]
+    if not doubtful or not _is_new(hosts):
+        return None
+
+    def obstacle(host: HostInspection) -> str:
+        if unfiltered := host.blueprint_and_state[0].unfiltered:
+            return unfiltered
+        if tables_are_due:
+            return "its nftables table is not loaded"
+        return "its repositories offer no package nftables" if hosts.access.lacks_package(host, "nftables") else ""
+
     names_by_reason: dict[str, list[str]] = {}
-    for name, reason in _open_hosts(seen, tables_are_due=tables_are_due):
-        names_by_reason.setdefault(reason, []).append(name)
-    if not names_by_reason or not _is_new(hosts, seen):
+    for host, reason in zip(doubtful, run_parallel(obstacle, doubtful), strict=True):
+        if reason:
+            names_by_reason.setdefault(reason, []).append(host.spec.name)
+    if not names_by_reason:
         return None
     found = "; ".join(f"{listed(names)} can't filter it, as {reason}" for reason, names in names_by_reason.items())
     has_systemd = all(host.blueprint_and_state[0].manager is ServiceManager.SYSTEMD for host in seen)
@@ -51,26 +63,26 @@ def refuse_before_start(hosts: RunHosts) -> None:
     Raises:
         PlanError: ``bus-unprotected``.
     """
-    if not any(NOT_FILTERED in host.warnings.values() for host in hosts.included):
+    if not any(NOT_FILTERED in host.warnings.values() for host in hosts.included) or not _is_new(hosts):
         return
-    run_parallel(hosts.access.look, hosts.included)
-    if error := refusal(hosts, tables_are_due=True):
+    # The later stages go by the run's own inspections, from before its changes.
+    fresh = [HostInspection(host.spec) for host in hosts.included]
+    run_parallel(hosts.access.look, fresh)
+    if error := refusal(RunHosts(hosts.session, hosts.access, fresh), tables_are_due=True):
         raise error
 
 
-def _open_hosts(hosts: Iterable[HostInspection], *, tables_are_due: bool) -> Iterator[tuple[str, str]]:
-    for host in hosts:
-        blueprint, state = host.blueprint_and_state
-        if blueprint.unfiltered:
-            yield host.spec.name, blueprint.unfiltered
-        elif tables_are_due and blueprint.firewall is not None and rules_in_force(blueprint, state) is None:
-            yield host.spec.name, "its nftables table is not loaded"
+def _is_doubtful(blueprint: Blueprint, state: HostState, *, tables_are_due: bool) -> bool:
+    if blueprint.firewall is None:
+        return bool(blueprint.unfiltered)
+    if tables_are_due:
+        return not state.firewall.table
+    return blueprint.firewall.is_bus_only and not state.firewall.has_nft
 
 
-def _is_new(hosts: RunHosts, seen: Iterable[HostInspection]) -> bool:
+def _is_new(hosts: RunHosts) -> bool:
     to_ask = set(hosts.session.environment.servers.nodes)  # also those on hosts that the run leaves out
-    for host in seen:
-        blueprint, state = host.blueprint_and_state
+    for blueprint, state in (host.seen for host in hosts.included if host.seen is not None):
         was_proved = any(saved.deployment for _, saved in state.saved_data)
         if was_proved or state.restoring or old_servers(blueprint, state) or awaits_mount(blueprint, state):
             return False

@@ -19,9 +19,7 @@ def check(draft: Draft, find_addresses: FindAddresses | None = None) -> None:
     section = draft.get("firewall", FirewallSection)
     if section is None or draft.on_kubernetes:
         return
-    extends_bus_filter = (
-        section.model_fields_set == {"members"} and draft.sections.get("mode", Mode.CLUSTER) == Mode.CLUSTER
-    )
+    extends_bus_filter = section.model_fields_set == {"members"} and draft.mode is Mode.CLUSTER
     if "clients" not in section.model_fields_set and not extends_bus_filter:
         hint = "only a cluster can do without it, and then with nothing but firewall.members"
         draft.refuse("field-missing", ("firewall", "clients"), "nothing", "a list of addresses and networks", hint)

@@ -206,6 +206,17 @@ class HostAccess:
             inspection.keep(blueprint, with_offers(state, output.lines))
         return bool(packages)
 
+    def lacks_package(self, inspection: HostInspection, package: str) -> bool:
+        """Whether the host's package manager says that it has no such package. A busy one says nothing.
+
+        Raises:
+            ObservationError: the host can't be reached.
+        """
+        family, limit = inspection.blueprint_and_state[1].family, batch_limits.OFFER_SECONDS
+        script = host_questions.offers_script(None, family, (package,), limit)
+        output = self.shell.read(inspection.spec, script, seconds=limit + batch_limits.LOOK_SECONDS)
+        return with_offers(HostState(), output.lines).offers.obstacle not in ("", "busy")
+
     def ask_repository(self, inspection: HostInspection) -> None:
         """Add the offer of `engine.repository` to the state of the host, if it needs one."""
         blueprint, state = inspection.blueprint_and_state

@@ -66,7 +66,7 @@ def with_rules(spec: ClusterSpec, blueprint: Blueprint) -> Blueprint:
     if rules is None:
         return blueprint
     if rules.is_bus_only and blueprint.manager is not ServiceManager.SYSTEMD:
-        return replace(blueprint, unfiltered="its servers are not run by systemd, or the deploy is not root there")
+        return replace(blueprint, unfiltered="the deploy can't use root and systemd there")
     # The servers of one host are linked, too.
     linked = (host for host in spec.hosts if host.name != blueprint.host or (host.announce and host.ports[1:]))
     return replace(blueprint, firewall=rules, linked_hosts=tuple(map(_addresses, linked)))

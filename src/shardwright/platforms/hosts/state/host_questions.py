@@ -76,11 +76,15 @@ def _firewall(blueprints: tuple[Blueprint, ...]) -> str:
     return f"if [ -e {shlex.quote(names.table_file)} ] || [ -e {names.unit_file} ]; then {command}; fi"
 
 
-def offers_script(engine: EngineInstall, family: str, packages: tuple[str, ...], seconds: int) -> str:
-    """A script that asks the package manager for the engine, at most so many seconds. See `parse.with_offers`."""
-    suite = engine.source.suite if isinstance(engine.source, PackageSource) else None
+def offers_script(engine: EngineInstall | None, family: str, packages: tuple[str, ...], seconds: int) -> str:
+    """A script that asks the package manager for the engine, at most so many seconds. See `parse.with_offers`.
+
+    Without `engine`, it asks for any version of `packages`.
+    """
+    suite = engine.source.suite if engine and isinstance(engine.source, PackageSource) else None
+    bounds = engine_bounds(engine) if engine else dpkg_bounds("any")
     lines = (
-        f"SW_SUITE={shlex.quote(suite or '')} SW_BOUNDS={shlex.quote(engine_bounds(engine))}",
+        f"SW_SUITE={shlex.quote(suite or '')} SW_BOUNDS={shlex.quote(bounds)}",
         *map(script_text, ("versions.sh", "dnf.sh", "offers.sh")),
         shlex.join((f"offers_{family}", *packages)),
         "exit 0",

@@ -48,8 +48,9 @@ def host_warnings(spec: ClusterSpec, blueprint: Blueprint, state: HostState) -> 
         found.append(("path-not-protected", text))
     if blueprint.unfiltered and spec.tls is None:
         text = (
-            f"anyone who reaches its cluster bus can join the cluster, and get its keys and password: {blueprint.unfiltered}. "
-            "Change that, or set  tls: true. If your network keeps others out, set  security.trusted_network: true"
+            f"anyone who reaches its cluster bus can join the cluster, and get its keys and password, because "
+            f"{blueprint.unfiltered}. Change that, or add  tls: true. If your network keeps others out, add  "
+            "trusted_network: true  under security"
         )
         found.append((NOT_FILTERED, text))
     found += _memory(spec, blueprint, state)

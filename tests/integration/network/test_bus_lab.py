@@ -1,0 +1,185 @@
+"""The default filter of the cluster bus; judged by a stock server on another host, and by the servers' own links."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+import pytest
+import redis
+from tests.integration.network.test_firewall_lab import BUS, CLIENT, INSTALL, UFW, Walled, every, reached, traces
+from tests.kit.lab import Lab, LabHost
+from tests.kit.projects.environments import client
+from tests.kit.waiting import wait_for
+
+pytestmark = [pytest.mark.lab, pytest.mark.timeout(900)]
+
+PASSWORD = {"password": {"env": "SHARDWRIGHT_PASSWORD"}}
+TRUSTED = PASSWORD | {"trusted_network": True}
+TABLE = "inet shardwright-trial"
+BROKEN_NFT = """\
+cat >/usr/local/sbin/nft <<'END'
+#!/bin/sh
+[ "$1" != -f ] || { echo 'Error: Could not process rule: Out of memory' >&2; exit 1; }
+exec /usr/sbin/nft "$@"
+END
+chmod 755 /usr/local/sbin/nft"""
+
+
+def plain(directory: Path, hosts: list[LabHost], **fields: object) -> Walled:
+    return Walled(directory, hosts, **{"firewall": None} | fields)
+
+
+def inbound_links(host: LabHost) -> set[str]:
+    """Address and port of the far end of each connection to its bus."""
+    lines = host.exec(f"ss -Htn state established sport = :{BUS}").stdout.splitlines()
+    return {line.split()[-1] for line in lines}
+
+
+def known_nodes(address: str) -> int:
+    return int(client(address, CLIENT).cluster("info")["cluster_known_nodes"])
+
+
+def has_servers(hosts: list[LabHost]) -> bool:
+    return any(host.exec(f"ss -Hltn sport = :{BUS}").stdout for host in hosts)
+
+
+def second_address(host: LabHost) -> str:
+    network, _, last = host.address.rpartition(".")
+    return f"{network}.{int(last) + 100}"
+
+
+def connect_from_second_interface(host: LabHost, others: list[LabHost]) -> None:
+    source = second_address(host)
+    host.exec(f"ip link add eth1 type veth peer name eth2 && ip address add {source}/32 dev eth1 && ip link set eth1 up")
+    for other in others:
+        host.exec(f"ip route add {other.address}/32 dev eth0 src {source}")
+
+
+@pytest.mark.covers("the filter of the cluster bus")
+def test_a_foreign_server_can_not_join(lab: Lab, tmp_path: Path) -> None:
+    *members, stranger = lab.fresh(4)
+    members[0].exec("dpkg --purge nftables")
+    cluster = plain(tmp_path, members)
+    cluster.deploy()
+    assert reached(stranger, members, CLIENT, BUS) == every(members, CLIENT)
+
+    stranger.exec(f"systemctl mask redis-server && {INSTALL} redis-server", timeout=300)
+    server = "redis-server --dir /tmp --cluster-enabled yes --cluster-node-timeout 2000 --protected-mode no"
+    stranger.exec(f"systemd-run --unit=stranger {server}")
+    foreign = redis.Redis(stranger.address, CLIENT)
+    wait_for(lambda: reached(stranger, [stranger], CLIENT), limit=60)
+    for member in members:
+        foreign.cluster("meet", member.address, CLIENT)
+    wait_for(lambda: len(foreign.cluster("nodes")) == 1, "the end of its handshakes", 60)
+    assert [known_nodes(member.address) for member in members] == [3, 3, 3]
+
+    # Only the table has kept it out.
+    members[0].exec(f"nft delete table {TABLE}")
+    foreign.cluster("meet", members[0].address, CLIENT)
+    wait_for(lambda: known_nodes(members[0].address) > 3, limit=60)
+
+
+@pytest.mark.long
+def test_the_filter_follows_the_spec_and_survives_a_reboot(lab: Lab, tmp_path: Path) -> None:
+    *members, stranger = lab.fresh(4)
+    members[1].exec(f"{UFW} && ufw default allow", timeout=900)
+    their_rules = members[1].exec("ufw status verbose").stdout
+    cluster = plain(tmp_path, members)
+    cluster.deploy()
+    assert members[1].exec("ufw status verbose").stdout == their_rules
+    assert cluster.deploy().changed_nothing
+    lab.restart(members[0])
+    wait_for(lambda: reached(members[2], members, BUS) == every(members, BUS), limit=300)
+    assert reached(stranger, members, CLIENT, BUS) == every(members, CLIENT)
+    assert cluster.drift() == set()
+
+    members[0].exec(BROKEN_NFT)
+    lab.restart(members[0])
+    wait_for(lambda: reached(stranger, members, BUS) == {("h1", BUS)}, "a server without its table", 300)
+    assert cluster.drift() == {("h1", f"table {TABLE}")}
+    warned = cluster.deploy()
+    assert "Out of memory" in repr(warned)
+    assert "[bus-not-filtered]" in repr(warned)
+    members[0].exec("rm /usr/local/sbin/nft")
+
+    cluster.change(firewall={"members": [stranger.address]})
+    cluster.deploy()
+    assert reached(stranger, members, BUS) == every(members, BUS)
+    cluster.change(firewall={"clients": [cluster.machine]})
+    cluster.deploy("--data", "allow=locks-out-clients")
+    assert reached(stranger, members, CLIENT, BUS) == set()
+    cluster.change(firewall=None)
+    cluster.deploy("--data", "allow=locks-out-clients")
+    assert reached(stranger, members, CLIENT, BUS) == every(members, CLIENT)
+    assert members[1].exec("ufw status verbose").stdout == their_rules
+
+    cluster.change(security=TRUSTED)
+    cluster.deploy()
+    assert reached(stranger, members, BUS) == every(members, BUS)
+    assert traces(members) == ""
+
+
+@pytest.mark.long
+def test_a_new_cluster_is_refused_where_nothing_filters(lab: Lab, tmp_path: Path) -> None:
+    hosts = lab.fresh(3)
+    hosts[0].exec("dpkg --purge nftables")
+    cluster = plain(tmp_path, hosts, engine="bundled")
+    for options in (("--dry",), ()):
+        assert "h1 can't filter it, as it lacks the package nftables" in cluster.refuses("[bus-unprotected]", *options)
+    hosts[0].exec(r"printf 'Package: nftables\nPin: version *\nPin-Priority: -1\n' >/etc/apt/preferences.d/no-nft")
+    cluster.change(engine="redis")
+    assert "offer no package nftables" in cluster.refuses("[bus-unprotected]")
+    assert not any(host.exec("ls -d /etc/shardwright /usr/bin/redis-server", check=False).stdout for host in hosts)
+
+    # This shows only when the table is loaded. Ansible's tasks then start the servers, but don't let them meet.
+    hosts[0].exec(f"rm /etc/apt/preferences.d/no-nft && {BROKEN_NFT}")
+    assert "its nftables table is not loaded" in cluster.refuses("[bus-unprotected]")
+    assert not has_servers(hosts)
+    played = cluster.play("--tags", "host,cluster", timeout=900)
+    assert "bus-unprotected" in played.out, played
+    cluster.refuses("[bus-unprotected]")
+    assert [known_nodes(host.address) for host in hosts] == [1, 1, 1]
+
+    cluster.change(security=TRUSTED)
+    cluster.deploy()
+    cluster.change(security=PASSWORD)
+    hosts[0].exec("rm /usr/local/sbin/nft && dpkg --purge nftables")
+    hosts[0].exec(r"printf 'Package: nftables\nPin: version *\nPin-Priority: -1\n' >/etc/apt/preferences.d/no-nft")
+    assert "[bus-not-filtered]" in repr(cluster.deploy())
+
+
+@pytest.mark.long
+def test_the_first_table_cuts_no_link_and_keeps_no_stranger(lab: Lab, tmp_path: Path) -> None:
+    *members, stranger = lab.fresh(4)
+    first, second, third = members
+    connect_from_second_interface(first, [second])
+    cluster = plain(tmp_path, members, security=TRUSTED)
+    cluster.deploy()
+    holder = f"exec 3<>/dev/tcp/{third.address}/{BUS}; sleep 600"
+    stranger.exec(["systemd-run", "--unit=holder", "bash", "-c", holder])
+    wait_for(lambda: len(inbound_links(third)) == 3, limit=60)
+    links = [inbound_links(first), inbound_links(second)]
+    assert any(link.startswith(f"{second_address(first)}:") for link in links[1])
+
+    cluster.change(security=PASSWORD)
+    cluster.deploy()
+    assert [inbound_links(first), inbound_links(second)] == links
+    assert reached(first, members, BUS) == every(members, BUS)
+    assert reached(stranger, members, BUS) == set()
+    assert cluster.deploy().changed_nothing
+    assert cluster.drift() == set()
+
+
+@pytest.mark.long
+def test_deployments_on_two_addresses_of_a_host_share_their_ports(lab: Lab, tmp_path: Path) -> None:
+    *members, stranger = lab.fresh(4)
+    for host in members:
+        host.exec(f"ip address add {second_address(host)}/24 dev eth0")
+    rows = [{"name": host.name, "address": second_address(host), "connect": host.address} for host in members]
+    plain(tmp_path / "one", members).deploy()
+    other = plain(tmp_path / "two", members, name="other", security=TRUSTED)
+    other.change(hosts=rows)
+    other.deploy()
+    for host in members:
+        stranger.exec(["timeout", "4", "bash", "-c", f": <>/dev/tcp/{second_address(host)}/{BUS}"])
+    assert reached(stranger, members, BUS) == set()
