@@ -31,8 +31,10 @@ def cluster(lab: Lab, tmp_path_factory: pytest.TempPathFactory) -> Deployed:
     """Six hosts in three zones; those of zone a can cut themselves off, one by nft and one by iptables."""
     hosts = lab.fresh(6)
     made = Deployed(tmp_path_factory.mktemp("drills"), hosts, "bundled", FASTER)
-    for host, package in ((hosts[0], "nftables"), (hosts[3], "iptables")):
-        host.exec(f"apt-get -q update && apt-get -q install -y --no-install-recommends {package}", timeout=300)
+    made.write(made.spec("bundled", FASTER).replace("security: {", "security: {trusted_network: true, "))
+    for host in hosts[1:]:
+        host.exec("rm /usr/sbin/nft")
+    hosts[3].exec("apt-get -q update && apt-get -q install -y --no-install-recommends iptables", timeout=300)
     assert made.run().proved
     return made
 

@@ -200,6 +200,8 @@ class TestDnf:
     def test_a_missing_tool_is_not_blamed_on_the_engine(self, made: Fleet) -> None:
         made.rpms.engine("redis", "7.0.15")
         made.rpms.publish()
+        for host in made.hosts:
+            host.exec("rm /usr/sbin/nft")
         made.want("redis\nfirewall: {clients: [0.0.0.0/0]}")
         result = made.run()
         assert ("[package-missing]" in result.err, "no package nftables" in result.err) == (True, True), result

@@ -50,7 +50,9 @@ def second_address(host: LabHost) -> str:
 
 def connect_from_second_interface(host: LabHost, others: list[LabHost]) -> None:
     source = second_address(host)
-    host.exec(f"ip link add eth1 type veth peer name eth2 && ip address add {source}/32 dev eth1 && ip link set eth1 up")
+    host.exec(
+        f"ip link add eth1 type veth peer name eth2 && ip address add {source}/32 dev eth1 && ip link set eth1 up"
+    )
     for other in others:
         host.exec(f"ip route add {other.address}/32 dev eth0 src {source}")
 

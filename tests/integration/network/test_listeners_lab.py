@@ -143,7 +143,6 @@ def test_a_further_address_is_awaited_and_behind_the_firewall(project):
     network, _, last = project.host.address.rpartition(".")
     second = f"{network}.{int(last) + 100}"
     fields = (ALONE, PASSWORD, f"settings: {{bind: {second}}}")
-    project.shell("apt-get update && apt-get install -y nftables")
     project.describe(*fields, f"firewall: {{clients: [{network}.2]}}")
     refused = project.shardwright("deploy", ".")
     assert "[address-not-there]" in refused.out + refused.err, refused

@@ -142,7 +142,6 @@ OF_THIS_MACHINE = {
     "transport": values("transport", "ssh", "direct"),
     "backup": values("backup", *_BACKUPS),
     "canary": values("canary", False),
-    "trusted network": values("security.trusted_network", True),
     "waves": values("max_unavailable", 2, "34%"),
 }
 """Fields that say what the control machine does. They must leave no trace on hosts."""
@@ -359,6 +358,7 @@ THREE_HOSTS = {
 OF_HOSTS = {
     "user": values("user", "one", "two", refused="user-changed"),
     "service_manager": values("service_manager", "direct", "openrc", refused="layout-changed"),
+    "trusted network": values("security.trusted_network", True),
     "version": values("engine.version", "7.0", ">=7,<9"),
     "version that apt lacks": values("engine.version", "8.8", refused="engine-not-offered"),
     "suite": values("engine.suite", "bookworm", "stable"),

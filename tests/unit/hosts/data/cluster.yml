@@ -15,3 +15,4 @@ hosts:
 settings: {maxmemory: 100mb}
 security:
   password: {env: SHARDWRIGHT_TEST_PASSWORD}
+  trusted_network: true # the looks show no nftables table

@@ -8,7 +8,6 @@ from shardwright.engines.product import USUAL_CLIENTS
 from shardwright.engines.values import bytes_of
 from shardwright.model.option_words import ENVIRONMENT
 from shardwright.platforms.hosts.blueprint.model import Blueprint, Instance
-from shardwright.platforms.hosts.firewall.wanted import NOT_FILTERED
 from shardwright.platforms.hosts.state.confined_clients import socket_warnings
 from shardwright.platforms.hosts.state.host_questions import disk_place
 from shardwright.platforms.hosts.state.listeners import taken_address_warnings
@@ -52,7 +51,7 @@ def host_warnings(spec: ClusterSpec, blueprint: Blueprint, state: HostState) -> 
             f"{blueprint.unfiltered}. Change that, or add  tls: true. If your network keeps others out, add  "
             "trusted_network: true  under security"
         )
-        found.append((NOT_FILTERED, text))
+        found.append(("bus-not-filtered", text))
     found += _memory(spec, blueprint, state)
     found += _smaller_share(spec, blueprint.host)
     found += system_program_warnings(blueprint, state)
