@@ -46,11 +46,6 @@ class Upgrade:
         """Whether no other deployment can get its addresses."""
         return bool(self.spec.hosts) and all(host.address in ("127.0.0.1", "::1") for host in self.spec.hosts)
 
-    @property
-    def has_zones(self) -> bool:
-        """Whether its hosts are in several zones."""
-        return len({host.zone for host in self.spec.hosts}) > 1
-
 
 @dataclass(frozen=True, slots=True)
 class _Step:
@@ -141,13 +136,6 @@ _STEPS = (
         lambda one: one.spec.hosts and one.spec.haproxy is not None,
         "a running haproxy keeps its old behaviour until it restarts",
         "restart its service when it suits your clients",
-    ),
-    _Step(
-        "0.5.0",
-        "zones",
-        lambda one: one.has_zones,
-        "servers keep their last writes after a split between zones only from their next start on",
-        f"after this run:  shardwright restart {ENVIRONMENT}",
     ),
     _Step(
         "0.5.0",

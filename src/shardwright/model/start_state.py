@@ -34,6 +34,8 @@ class StartState:
         oversized: wanted settings that its limit on memory has no room for, until a restart raises that limit.
         lower_limit: its limit on memory after a restart, in bytes, if that is lower than now; else 0.
         pulls: whether a restart fetches its image again, by a name that may stand for another version by now.
+        lacks_watcher: whether it should have the guard's process that keeps the last writes of a cut-off primary, and
+            was started without it. Any restart ends that. False if it is unknown.
         file: the configuration that its host has now, without secrets; empty for a pod.
     """
 
@@ -54,7 +56,14 @@ class StartState:
     oversized: frozenset[str] = frozenset()
     lower_limit: int = 0
     pulls: bool = False
+    lacks_watcher: bool = False
     file: str = field(default="", repr=False)
+
+
+def started_without_watcher(token: str) -> bool:
+    """Whether this token, the first line of the guard's mark `running`, is of a start without `watch_cut_off`."""
+    words = token.split("-")
+    return words[0].isdigit() and "links" not in words
 
 
 def storage_losses(starts: Mapping[Seat, StartState]) -> dict[Seat, str]:

@@ -246,12 +246,6 @@ covers() (
     [ "$disk_age" -ge 0 ] && [ "$uptime" -gt $((disk_age + 1)) ] # times are whole seconds
 )
 
-# Succeeds if a demoted primary may lose writes that only it has. One without such writes resyncs partially.
-loses_writes() (
-    takes_full_copy=$1 written=$2 in_step_at=$3
-    [ "$takes_full_copy" = yes ] && [ "$written" -ge $((in_step_at - 3)) ]
-)
-
 # Prints whether the set of files that this start has kept aside is needed: yes, no, or unknown as yet.
 needs_spare() (
     linked=$1 resumed=$2 appendonly=$3 # a replica has resumed if it is in the history of that set's snapshot

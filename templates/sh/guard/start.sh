@@ -80,11 +80,12 @@ become() { # PORT
         read_conf
         choose_hold
         watch_aside "$1"
-        [ "$platform" = pods ] || watch_zones "$1"
+        watch_cut_off "$1"
     fi
     [ "$mode" != cluster ] || note_failed_replicas
     note_facts
     token=$$-beat-$(ticks)
+    [ "$mode" = standalone ] || token=$token-links # tells a deploy that `watch_cut_off` was started
     note_start "$token"
     [ "$mode" != cluster ] || watch_nodes "$data" "$token"
     rm -f "$allowed" "$stopped" "$waiting" "$data/.shardwright-sealed"
@@ -117,6 +118,7 @@ ended() { # PORT
     end_group
     note_end
     [ "$mode" = standalone ] || note_failure
+    [ "$mode" = standalone ] || server_runs || drop_links
     try_nodes
     ! refused_before || check_nodes "$1"
 }

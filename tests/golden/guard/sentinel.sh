@@ -12,7 +12,6 @@ sentinels='192.0.2.1:26379 192.0.2.2:26379 192.0.2.3:26379' # address:port
 servers='192.0.2.1:6379 192.0.2.2:6379 192.0.2.3:6379'
 primary_name=cache
 sentinel_secret=/etc/shardwright-secret/sentinel.conf # in a pod
-zones='' # whether there are several
 primary_zone='' # its servers
 keeps='replicaof slaveof' # the directives that the server writes itself
 tls_offset=0

@@ -33,7 +33,7 @@ def test_a_newer_guard_and_its_service_stay_until_the_user_goes_back(tmp_path):
         assert "guard-newer" in done.out + done.err
         assert client("127.0.0.1", local.ports[0]).config_get("timeout") == {"timeout": "77"}
 
-        theirs[guard] = theirs[guard].replace("\nzones=''", "\nzones=yes")
+        theirs[guard] = theirs[guard].replace("\nmodules=''", "\nmodules=yes")
         guard.write_text(theirs[guard])
         refused = local.shardwright("deploy", ".")
         assert refused.code == 4, refused

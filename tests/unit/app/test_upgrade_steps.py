@@ -47,7 +47,7 @@ def test_a_first_deploy_has_no_earlier_version():
         ("0.5.0", ON_HOSTS, {"allowed": ["starts-empty"]}, [*SINCE_0_5, "starts-empty"]),
         ("0.5.0", IN_PODS, {"allowed": ["starts-empty"]}, ["older copies", "members"]),
         ("0.5.0", IN_PODS, {"by_chart": True, "on_openshift": True}, ["members", "global values", "OpenShift"]),
-        ("0.4.0 or earlier", ON_HOSTS, {}, [*SINCE_0_5, "backups", "zones"]),
+        ("0.4.0 or earlier", ON_HOSTS, {}, [*SINCE_0_5, "backups"]),
         ("0.4.0 or earlier", IN_PODS, {}, ["older copies", "members", "backups", "workingDir"]),
     ],
 )

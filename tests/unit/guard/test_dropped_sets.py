@@ -163,26 +163,3 @@ ONLINE = " slave:ip=b,state=online,lag=0"
 def test_the_set_of_this_start_goes_only_if_no_full_copy_has_replaced_the_data(data, info, appendonly, left):
     spare = add_set(data, "a")
     assert sets_after_a_round(data, info=info, spare=spare, appendonly=appendonly) == left
-
-
-DEMOTION = """
-data=$1 said=$2 whole_at=$3 cut_off=$1/cut-off
-for name in choose_aof data_facts tell tend_aside; do eval "$name() { :; }"; done
-judge_demotion 6379
-"""
-
-
-@pytest.mark.parametrize(
-    ("info", "in_step_at", "sets"),
-    [
-        ("master_sync_in_progress:1", 90, 1),
-        ("master_sync_in_progress:1", 110, 0),
-        ("master_link_status:up\nmaster_replid2:ours", 90, 0),
-    ],
-)
-def test_a_demoted_primary_keeps_only_writes_that_a_full_copy_would_replace(data, info, in_step_at, sets):
-    (data / "cut-off").mkdir()
-    (data / "cut-off/dump.rdb").hardlink_to(data / "dump.rdb")
-    os.utime(data / "dump.rdb", (100, 100))
-    run((*FILES, "guard/cut_off.sh"), DEMOTION, data, info, in_step_at)
-    assert len([*data.glob("aside/*/dump.rdb")]) == sets

@@ -134,7 +134,7 @@ def test_an_inspection_follows_links_of_a_user_only_to_their_own_files(host: Hos
         their_link(host.theirs / name, host.private)
     _, output = host.run(look(host.blueprint(), "instances"))
     facts = {line.split()[0] for line in output.splitlines() if "may read this" in line}
-    assert facts == (set() if owner == "root" else {"mark", "layout", "saved-data", "written", "pidfile", "started"})
+    assert facts == (set() if owner == "root" else {"mark", "token", "saved-data", "written", "pidfile", "started"})
 
 
 @pytest.mark.parametrize("reader", ["logs", "follow", "last line", "failed start"])

@@ -45,6 +45,22 @@ def test_how_a_server_was_started_is_in_the_look(blueprint: Blueprint, running: 
 
 
 @pytest.mark.parametrize(
+    ("token", "is_needed", "lacks"),
+    [
+        ("41-beat-900-links", True, False),
+        ("41-beat-900", True, True),
+        ("41", True, True),
+        ("41-beat-900", False, False),
+        ("", True, False),
+    ],
+)
+def test_the_token_of_a_start_tells_whether_it_lacks_the_watcher(blueprint, running, token, is_needed, lacks) -> None:
+    state = replace(running, tokens=((blueprint.instances[0].name, token),))
+    (start,) = start_states(replace(blueprint, needs_watcher=is_needed), state).values()
+    assert start.lacks_watcher is lacks
+
+
+@pytest.mark.parametrize(
     ("facts", "reason"),
     [
         ({"replaced_modules": (("h1:6379", "/opt/a.so"),)}, "its module /opt/a.so was replaced"),

@@ -646,6 +646,11 @@ class ClusterSpec:
         return OwnMemory(pods.memory, pods.memory_request) if pods is not None else None
 
     @property
+    def needs_watcher(self) -> bool:
+        """Whether a primary can be replaced while it is cut off, and has a file with the writes that it takes then."""
+        return bool(self.replicas) and self.persistence.aof
+
+    @property
     def is_plain_cache(self) -> bool:
         """Whether only replicas keep the data while a server restarts."""
         on_exit = (value.lower().split() for name, value in self.settings if name.lower() == "shutdown-on-sigterm")

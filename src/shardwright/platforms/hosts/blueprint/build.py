@@ -117,6 +117,7 @@ def blueprint(
         socket_group=spec.setting("unixsocketgroup", ""),
         announce=site.host.announce,
         needs=needs,
+        needs_watcher=spec.needs_watcher,
         named_paths=named_paths.named_paths(site),
         paths_script=named_paths.script_path(site),
     )

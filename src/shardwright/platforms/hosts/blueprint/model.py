@@ -219,6 +219,7 @@ class Blueprint:
         socket_group: the group of the servers' Unix sockets; empty for that of `user`.
         announce: the address by which others know the host, if it is behind NAT. Instances have its own address.
         needs: what the servers need, also if this host has none.
+        needs_watcher: see `ClusterSpec.needs_watcher`.
         paths_script: prepares `named_paths` before each start. It exists only if there are any.
     """
 
@@ -247,6 +248,7 @@ class Blueprint:
     socket_group: str = ""
     announce: str = ""
     needs: Needs = field(default_factory=Needs)
+    needs_watcher: bool = False
     named_paths: tuple[NamedPath, ...] = ()
     paths_script: str = ""
 

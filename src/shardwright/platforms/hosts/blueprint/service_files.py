@@ -70,7 +70,6 @@ def scripts(site: HostValues, running: Sequence[Running]) -> tuple[File, ...]:
         "keeps": next((" ".join(one.process.keeps) for one in running if one.process.name == SERVER), ""),
         "sentinels": " ".join(site.sentinels) if watchers else "",
         "servers": " ".join(site.servers) if watchers else "",
-        "zones": len({host.zone for host in site.spec.hosts}) > 1 and bool(site.spec.replicas),
         "preferred": " ".join(_in_primary_zone(site)),
         "standalone": site.needs.alone,
         "primary_name": watchers.primary_name if watchers else "",

@@ -15,7 +15,7 @@ from shardwright.errors import PlanError
 from shardwright.model.option_words import ENVIRONMENT
 from shardwright.model.script_output import Output
 from shardwright.model.seat import Seat
-from shardwright.model.start_state import StartState
+from shardwright.model.start_state import StartState, started_without_watcher
 from shardwright.model.takeover import OldFiles
 from shardwright.platforms.hosts.blueprint.model import Blueprint, File, Instance, NamedPath
 from shardwright.platforms.hosts.changes import change_script
@@ -62,6 +62,7 @@ def start_states(blueprint: Blueprint, state: HostState) -> dict[Seat, StartStat
 
 def _start(instance: Instance, blueprint: Blueprint, state: HostState, rooms: Sequence[MemoryRoom]) -> StartState:
     content = next((f.content for f in blueprint.files if f.path == instance.config), "")
+    needs_watcher = blueprint.needs_watcher and instance in blueprint.servers
     return StartState(
         pid=server_process(instance, state, blueprint.manager) or 0,
         replaced=binary_changed(instance, blueprint, state),
@@ -74,6 +75,7 @@ def _start(instance: Instance, blueprint: Blueprint, state: HostState, rooms: Se
         storage_loss=_storage_loss(instance, blueprint, state) if instance in blueprint.servers else "",
         refusal=restart_refusal(blueprint, state),
         fork_room=min((room.for_forks for room in rooms), default=None),
+        lacks_watcher=needs_watcher and started_without_watcher(dict(state.tokens).get(instance.name, "")),
         file=state.config_of(instance.name),
     )
 

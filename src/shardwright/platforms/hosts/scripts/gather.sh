@@ -252,7 +252,7 @@ one_instance() { # name|config|data|started|pidfile
     say pidfile "$name" "$pid"
     [ -e "$data/.shardwright-running" ] || say unmarked "$name"
     ! has_lost_aof || say aof-lost "$name"
-    { [ ! -d "$data/aside" ] && [ ! -d "$data/.shardwright-cut-off" ]; } || say aside "$name"
+    { [ ! -d "$data/aside" ] && [ ! -e "$data/.shardwright-cut-off/alone" ]; } || say aside "$name"
   fi
   first=
   if [ -n "$started" ] && read_theirs "$started"; then say started "$name" "$first"; fi
@@ -266,7 +266,8 @@ has_lost_aof() { # whether the server $pid writes to an append-only file that it
   [ ! -s "$data/appendonlydir/appendonly.aof.manifest" ]
 }
 
-layout() { # of the instance $name, from its mark on stdin
+layout() { # of the instance $name, from its mark on stdin. The first line is the token of its start.
+  read -r token && as_field "$token" && say token "$name" "$field"
   while read -r key value; do
     [ -z "$value" ] || say layout "$name" "$key" "$value"
   done

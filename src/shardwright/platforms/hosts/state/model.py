@@ -362,6 +362,7 @@ class HostState:
         retired_units: all names of the services that takeovers have replaced, or begun to.
         sidecars: port and service of each sidecar that a deploy has set up on the host.
         unmarked: instances that have a pidfile but no mark that they run; a crash of these would go unnoticed.
+        tokens: by instance, the token of its last start, unless it has ended in order.
         unwatched: ports whose guard has stopped copying `nodes.conf`.
         aof_lost: instances whose append-only file was deleted or moved while their server writes to it.
         aside: running instances that keep data files aside.
@@ -465,6 +466,7 @@ class HostState:
     pidfiles: tuple[tuple[str, int], ...] = ()
     sidecars: tuple[tuple[int, str], ...] = ()
     unmarked: tuple[str, ...] = ()
+    tokens: tuple[tuple[str, str], ...] = ()
     unwatched: tuple[int, ...] = ()
     aof_lost: tuple[str, ...] = ()
     aside: tuple[str, ...] = ()

@@ -172,6 +172,7 @@ class _Reader:
             sidecars=tuple((_number(r[0]), r[1]) for r in self.all("sidecar")),
             pidfiles=tuple((r[0], _number(r[1])) for r in self.all("pidfile")),
             unmarked=tuple(r[0] for r in self.all("unmarked")),
+            tokens=tuple((r[0], r[1]) for r in self.all("token")),
             unwatched=tuple(_number(r[0]) for r in self.all("unwatched")),
             aof_lost=tuple(r[0] for r in self.all("aof-lost")),
             aside=tuple(r[0] for r in self.all("aside")),

@@ -4,10 +4,12 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 from contextlib import suppress
+from functools import lru_cache
 
 from shardwright.errors import ShardwrightError
 from shardwright.model.option_words import ENVIRONMENT
 from shardwright.model.report import Finding, Severity
+from shardwright.model.start_state import started_without_watcher
 from shardwright.model.work import Work
 from shardwright.platforms.file_work import SECONDS as SAVE_SECONDS
 from shardwright.platforms.file_work import parse_work, work_script
@@ -63,6 +65,26 @@ def link_age(api: Api, pod: str) -> float | None:
     except OSError:
         return None
     return float(line) if line.isdigit() else None
+
+
+def without_watcher(api: Api, pods: Iterable[PodState], port: int) -> set[str]:
+    """The pods whose server was started without the guard's watcher. Leaves out those that can't be asked."""
+
+    def lacks_watcher(pod: PodState) -> bool:
+        try:
+            return started_without_watcher(_start_token(api, pod.name, port, (pod.uid, pod.started)))
+        except (OSError, ShardwrightError):
+            return False
+
+    asked = [pod for pod in pods if pod.ready and pod.answers and not pod.serverless]
+    return {pod.name for pod, lacks in zip(asked, api.run_parallel(lacks_watcher, asked), strict=True) if lacks}
+
+
+@lru_cache(maxsize=512)
+def _start_token(api: Api, pod: str, port: int, _start: tuple[str, str]) -> str:
+    """The first line of the guard's mark `running`. A run needs it often, so it is read once for each start."""
+    command = ("head", "-n", "1", f"{VOLUME}/{port}/.shardwright-running")
+    return PodStreams(api).output(pod, command, _CAUSE_CONNECT_SECONDS).decode("ascii", "replace")
 
 
 def last_saves(api: Api, pods: Iterable[str]) -> list[Work]:

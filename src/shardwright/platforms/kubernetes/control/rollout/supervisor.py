@@ -26,6 +26,7 @@ from shardwright.platforms.kubernetes.control.failures.down_pods import (
     unfinished_restarts,
 )
 from shardwright.platforms.kubernetes.control.pods.look_pods import Places
+from shardwright.platforms.kubernetes.control.pods.pod_queries import without_watcher
 from shardwright.platforms.kubernetes.control.pods.readiness import await_ready, withdraw
 from shardwright.platforms.kubernetes.control.pods.stale_containers import stale_containers
 from shardwright.platforms.kubernetes.control.pods.watch_pods import PodWait, read_pods, read_revisions
@@ -88,6 +89,7 @@ class PodSupervisor:
         # Pods of one image name can differ only because its tag has moved. A pull then brings the newer version.
         is_pulled = pods_of(self.spec).pull_policy == "Always" and "@" not in image
         pulls = is_pulled and all(pod.has_image(image) for pod in pods)
+        unwatched = without_watcher(self.api, pods, pods_of(self.spec).port) if self.spec.needs_watcher else set()
         for pod in pods:
             if pod.name not in self.places.endpoints:
                 continue
@@ -113,6 +115,7 @@ class PodSupervisor:
                 oversized=oversized_settings(self.spec, pod) if is_old else frozenset(),
                 lower_limit=lower_limit(self.spec, pod) if is_old else 0,
                 pulls=pulls,
+                lacks_watcher=pod.name in unwatched,
                 pod_memory=(pod.memory, pods_of(self.spec).memory_request),
             )
         return found
