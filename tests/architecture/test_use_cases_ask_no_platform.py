@@ -26,7 +26,6 @@ ALLOWED = {
     "clients/connect.py": "it prints the addresses of hosts or Services",
     "project/init.py": "it writes the example of the chosen platform",
     "prometheus/monitoring.py": "it renders targets or a PodMonitor",
-    "data_safety/files_aside.py": "`verify` looks at hosts without a site, so only their platform has the result",
 }
 """The files that ask, each with its reason."""
 ABILITIES = {

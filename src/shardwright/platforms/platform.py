@@ -85,6 +85,9 @@ class Platform(Protocol):
             ShardwrightError: they can't be read.
         """
 
+    def keeps_files_aside(self) -> bool:
+        """Whether a running server may keep data files aside, as far as this run can see."""
+
     def key_records(self) -> Iterable[str]:
         """The stored `KeyRecord` of each place that this run has looked at; empty text where there is none.
 

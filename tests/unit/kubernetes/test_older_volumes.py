@@ -24,6 +24,7 @@ from shardwright.model.seat import Seat
 from shardwright.model.wire import Silence
 from shardwright.platforms.kubernetes.control.client.api import Api
 from shardwright.platforms.kubernetes.control.failures.down_pods import Skips
+from shardwright.platforms.kubernetes.control.pods import pod_queries
 from shardwright.platforms.survey_script import DiskVerb
 
 SPACE = "/api/v1/namespaces/pods"
@@ -155,6 +156,18 @@ def test_only_a_set_that_is_not_newer_gets_the_mark_to_expire(shard, is_newer):
     (kept,) = shard.data(OLDER).glob("aside/*")
     shard.volumes.mark([OLDER], DiskVerb.REPORTED, [f"{'newer' if is_newer else 'older'}:{kept.name}"])
     assert (kept / "reported").exists() != is_newer
+
+
+@pytest.mark.parametrize(("marks", "is_found"), [((), False), (("facts",), True), (("facts", "reported"), False)])
+def test_a_running_pod_tells_of_a_set_until_that_may_expire(shard, monkeypatch, marks, is_found):
+    kept = shard.data(NEWER) / "aside/20260314T021500Z"
+    kept.mkdir(parents=True)
+    for mark in marks:
+        (kept / mark).touch()
+    streams = SimpleNamespace(script=lambda _pod, text, *_: subprocess.getoutput(text).splitlines())
+    monkeypatch.setattr(pod_queries, "PodStreams", lambda _api: streams)
+    pod = SimpleNamespace(name=NEWER, answers=True, serverless=False)
+    assert pod_queries.any_files_aside(shard.volumes.platform.api, [pod], str(shard.data(NEWER))) == is_found
 
 
 def test_files_that_cannot_be_kept_stay_in_place(shard):

@@ -296,3 +296,8 @@ def test_a_user_of_helm_is_told_to_stop_the_servers_from_the_pod_of_the_reconcil
         "kubectl exec -n pods deployment/cache-reconciler -- shardwright stop /etc/shardwright --allow stops-servers"
     )
     assert f"  {command}  " in bench.events[0][1]
+
+
+def test_the_warning_of_files_aside_has_its_command(bench):
+    bench.deploy(Finding("newer-files-aside", Severity.WARNING, "a-0", "it keeps files", "shardwright import ."))
+    assert bench.there.objects[STATUS]["data"]["warnings"] == "[newer-files-aside] it keeps files; shardwright import ."

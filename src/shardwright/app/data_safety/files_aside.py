@@ -24,7 +24,6 @@ from shardwright.model.kept_set import KeptSet, Verdict
 from shardwright.model.option_words import ENVIRONMENT
 from shardwright.model.report import Finding, Severity
 from shardwright.model.seat import Seat
-from shardwright.platforms.hosts.platform import HostsPlatform
 from shardwright.platforms.survey_script import DiskVerb
 from shardwright.spec.model import Mode
 
@@ -127,17 +126,6 @@ def _hint(sets: Iterable[KeptSet]) -> str:
         "To add the missing keys, also those that clients have deleted since, and overwrite none:  "
         f"shardwright import {ENVIRONMENT} --from {sources}"
     )
-
-
-def may_keep_files(session: Session) -> bool:
-    """Whether there is a reason to read the disks, although the run has not surveyed the copies."""
-    if isinstance(session.platform, HostsPlatform):
-        return any(host.keeps_aside for host in session.platform.told())
-    if session.installed is None or not session.environment.spec.replicas:
-        return False
-    from shardwright.app.kubernetes.disks import pods_keep_files  # hosts don't need its imports
-
-    return pods_keep_files(session)
 
 
 def report_files_aside(session: Session, *, marks: bool) -> tuple[Finding, ...]:

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Collection
 
-from shardwright.app.data_safety.files_aside import may_keep_files, report_files_aside
+from shardwright.app.data_safety.files_aside import report_files_aside
 from shardwright.app.deploy.stages import Deploy
 from shardwright.app.down_members import offering_to_skip, refuse_down_members, skip_down_members
 from shardwright.app.hosts import new_cluster_bus
@@ -114,7 +114,7 @@ class LastPart(Deploy):
         starts = site.platform.supervisor.started() if site.platform.supervisor is not None else {}
         if rewritten := [seat for seat, start in starts.items() if start.rewritten]:
             self.session.announcements.replaced.rewritten = rewritten
-        if may_keep_files(self.session):  # the survey was made by an earlier task
+        if self.session.platform.keeps_files_aside():  # the survey was made by an earlier task
             self.session.found += report_files_aside(self.session, marks=True)
 
     def form(self, unproved: Collection[str]) -> None:

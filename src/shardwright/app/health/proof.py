@@ -7,7 +7,7 @@ from contextlib import suppress
 from dataclasses import dataclass, replace
 from pathlib import Path
 
-from shardwright.app.data_safety.files_aside import may_keep_files, report_files_aside
+from shardwright.app.data_safety.files_aside import report_files_aside
 from shardwright.app.data_safety.missing_keys import with_missing_keys
 from shardwright.app.down_members import with_down_members
 from shardwright.app.health.silence_causes import with_silence_causes
@@ -48,7 +48,7 @@ def prove(
         findings += session.installed.outside_findings(replace(result.report, findings=findings))
     # A deploy to hosts has surveyed the copies if a server keeps files.
     may_have_unseen_files = session.verb.installs and not session.environment.spec.platform.shows_disks
-    if session.installed is not None and (surveyed or (may_have_unseen_files and may_keep_files(session))):
+    if session.installed is not None and (surveyed or (may_have_unseen_files and session.platform.keeps_files_aside())):
         findings += report_files_aside(session, marks=True)
     findings += (*_new_ca(session, result.report), *session.announcements.findings)
     report = with_missing_keys(session, replace(result.report, findings=findings), restored=restored, surveyed=surveyed)

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from shardwright.app.announce_upgrade import release_findings
-from shardwright.app.data_safety.files_aside import may_keep_files, report_files_aside
+from shardwright.app.data_safety.files_aside import report_files_aside
 from shardwright.app.data_safety.unfinished_restore import unfinished_findings
 from shardwright.app.down_members import give_up_silent_hosts
 from shardwright.app.health.proof import prove
@@ -34,7 +34,7 @@ def verify(session: Session) -> None:
         session.found += freshness_findings(owner_of(session.environment, session.platform), spec.backup)
     session.find_servers()
     give_up_silent_hosts(session)
-    if may_keep_files(session):
+    if session.platform.keeps_files_aside():
         session.found += report_files_aside(session, marks=False)
     with session.context() as context:
         findings = (*session.findings(), *unfinished_findings(session, context.transport))

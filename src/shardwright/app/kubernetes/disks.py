@@ -43,8 +43,6 @@ from shardwright.waiting import Wait
 CONNECT_SECONDS = 10.0
 LOOK_SECONDS = 20.0
 """Time limit in seconds for a script that reads no whole files."""
-GLANCE_SECONDS = 5.0
-"""The same for the question that every deploy asks each pod."""
 EMPTY_GRACE = 10
 """Seconds for a pod without data to end. A container that is just starting may miss its signal, and use all of them."""
 ENDING_LIMIT = 20.0
@@ -274,27 +272,6 @@ class Volumes:
         api.run_parallel(lambda pod: api.delete("Pod", pod.name, pod.uid, **options), pods)
         ids = {pod.uid for pod in pods}
         await_end(self.platform, lambda pod: pod.uid in ids, PhaseProgress(self.session.progress, "pods"))
-
-
-def pods_keep_files(session: Session) -> bool:
-    """Whether a running pod has files aside that may not expire yet. It costs one short command in each pod.
-
-    Nothing else about a pod shows them: a primary that was cut off keeps its files without a restart.
-    """
-    platform = session.platform
-    assert isinstance(platform, KubernetesPlatform)
-    sets = f"{shlex.quote(data_directory(platform.spec))}/aside/*"
-    script = f'for set in {sets}; do [ ! -f "$set/facts" ] || [ -e "$set/reported" ] || echo kept; done'
-
-    def keeps_files(pod: str) -> bool:
-        try:
-            return "kept" in PodStreams(platform.api).script(pod, script, GLANCE_SECONDS, GLANCE_SECONDS)
-        except OSError:  # a later run asks again, and the files stay
-            return False
-
-    pods = read_pods(platform.api, platform.spec.name).values()
-    names = [pod.name for pod in pods if pod.answers and not pod.serverless]
-    return any(platform.api.run_parallel(keeps_files, names))
 
 
 class PodDataShell:

@@ -102,6 +102,10 @@ class HostsPlatform:
         """See `Platform.deployed_versions`."""
         return {host.name: host.deployed_by for host in self.told() if host.deployed_by}
 
+    def keeps_files_aside(self) -> bool:
+        """See `Platform.keeps_files_aside`."""
+        return any(host.keeps_aside for host in self.told())
+
     def key_records(self) -> Iterable[str]:
         """See `Platform.key_records`."""
         return [host.key_record for host in self.told() if host.looked]

@@ -47,7 +47,7 @@ from shardwright.platforms.kubernetes.control.network.outer_services import surp
 from shardwright.platforms.kubernetes.control.own_objects import read_objects, read_server_file
 from shardwright.platforms.kubernetes.control.pods.look_pods import Places
 from shardwright.platforms.kubernetes.control.pods.pod_fault import PodFault
-from shardwright.platforms.kubernetes.control.pods.pod_queries import silence_cause
+from shardwright.platforms.kubernetes.control.pods.pod_queries import any_files_aside, silence_cause
 from shardwright.platforms.kubernetes.control.pods.readiness import LIMIT, await_ready, is_ready, unready_findings
 from shardwright.platforms.kubernetes.control.pods.refresh_files import unconfirmed_files
 from shardwright.platforms.kubernetes.control.pods.stale_containers import stopped_sidecars
@@ -64,6 +64,7 @@ from shardwright.platforms.kubernetes.control.rollout.stopped_sets import refuse
 from shardwright.platforms.kubernetes.control.rollout.supervisor import PodSupervisor
 from shardwright.platforms.kubernetes.control.rollout.take_snapshot import completed, read_policies, read_snapshot
 from shardwright.platforms.kubernetes.control.storage.volumes import read_claims
+from shardwright.platforms.kubernetes.disk_pod import data_directory
 from shardwright.platforms.kubernetes.manifests import tls_secret
 from shardwright.platforms.kubernetes.module_pods import unloaded_findings
 from shardwright.platforms.kubernetes.namespace_policies import fitted_policies
@@ -267,6 +268,12 @@ class KubernetesPlatform:
             return {}
         version = version_of(files.get(GUARD, ""))
         return {"the pods": version} if version else {}
+
+    def keeps_files_aside(self) -> bool:
+        """See `Platform.keeps_files_aside`."""
+        if not self.spec.replicas:
+            return False
+        return any_files_aside(self.api, read_pods(self.api, self.spec.name).values(), data_directory(self.spec))
 
     def key_records(self) -> Iterable[str]:
         """See `Platform.key_records`."""

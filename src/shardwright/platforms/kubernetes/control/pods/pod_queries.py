@@ -22,6 +22,7 @@ SCRIPTS = "/etc/shardwright"
 """Where a server's container has the cluster's ConfigMap."""
 _MOST_BYTES = 2**21
 _MOST_PODS = 2
+_ASIDE_SECONDS = 5.0
 SAVE_CONNECT_SECONDS = 2.0
 _CAUSE_CONNECT_SECONDS, _CAUSE_SECONDS = 5.0, 20.0
 """A dead node uses up the first limit; a busy one needs the second."""
@@ -97,6 +98,22 @@ def last_saves(api: Api, pods: Iterable[str]) -> list[Work]:
             return []
 
     return [work for works in api.run_parallel(read, pods) for work in works]
+
+
+def any_files_aside(api: Api, pods: Iterable[PodState], data: str) -> bool:
+    """Whether a running server has a set of files aside that may not expire yet. It costs one shell in each pod.
+
+    Nothing else about a pod shows them: a primary that was cut off keeps its files without a restart.
+    """
+    script = f'for set in {data}/aside/*; do [ ! -f "$set/facts" ] || [ -e "$set/reported" ] || echo kept; done'
+
+    def has_files(pod: str) -> bool:
+        try:
+            return "kept" in PodStreams(api).script(pod, script, _ASIDE_SECONDS, _ASIDE_SECONDS)
+        except OSError:  # the files stay, and the next run asks again
+            return False
+
+    return any(api.run_parallel(has_files, [pod.name for pod in pods if pod.answers and not pod.serverless]))
 
 
 def silence_cause(api: Api, pod: str) -> Finding | None:
