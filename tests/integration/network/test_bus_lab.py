@@ -8,6 +8,8 @@ import pytest
 import redis
 from tests.integration.network.test_firewall_lab import BUS, CLIENT, INSTALL, UFW, Walled, every, reached, traces
 from tests.kit.lab import Lab, LabHost
+from tests.kit.lab.common import LabError, run
+from tests.kit.lab.nat import GATEWAY, PRIVATE, Router
 from tests.kit.projects.environments import client
 from tests.kit.waiting import wait_for
 
@@ -96,7 +98,8 @@ def test_the_filter_follows_the_spec_and_survives_a_reboot(lab: Lab, tmp_path: P
     assert cluster.drift() == set()
 
     members[0].exec(BROKEN_NFT)
-    lab.restart(members[0])
+    with pytest.raises(LabError, match="degraded: shardwright-trial-firewall"):
+        lab.restart(members[0])
     wait_for(lambda: reached(stranger, members, BUS) == {("h1", BUS)}, "a server without its table", 300)
     assert cluster.drift() == {("h1", f"table {TABLE}")}
     warned = cluster.deploy()
@@ -134,7 +137,7 @@ def test_a_new_cluster_is_refused_where_nothing_filters(lab: Lab, tmp_path: Path
     assert not any(host.exec("ls -d /etc/shardwright /usr/bin/redis-server", check=False).stdout for host in hosts)
 
     # This shows only when the table is loaded. Ansible's tasks then start the servers, but don't let them meet.
-    hosts[0].exec(f"rm /etc/apt/preferences.d/no-nft && {BROKEN_NFT}")
+    hosts[0].exec(f"rm /etc/apt/preferences.d/no-nft && {INSTALL} nftables && {BROKEN_NFT}", timeout=300)
     assert "its nftables table is not loaded" in cluster.refuses("[bus-unprotected]")
     assert not has_servers(hosts)
     played = cluster.play("--tags", "host,cluster", timeout=900)
@@ -170,6 +173,52 @@ def test_the_first_table_cuts_no_link_and_keeps_no_stranger(lab: Lab, tmp_path: 
     assert reached(stranger, members, BUS) == set()
     assert cluster.deploy().changed_nothing
     assert cluster.drift() == set()
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("tls", [None, True])
+def test_a_member_is_admitted_from_its_second_interface(lab: Lab, tmp_path: Path, tls: bool | None) -> None:
+    *members, stranger = lab.fresh(4)
+    first, second, third = members
+    connect_from_second_interface(first, [second, third])
+    cluster = plain(tmp_path, members, tls=tls)
+    cluster.deploy()
+    assert any(link.startswith(f"{second_address(first)}:") for link in inbound_links(third))
+    assert reached(stranger, members, BUS) == set()
+    assert cluster.deploy().changed_nothing
+
+    # A route changes while the cluster runs.
+    connect_from_second_interface(second, [third])
+    second.exec("systemctl restart shardwright-trial@6379")
+    assert reached(second, [third], BUS) == set()
+    assert f"admit h2 from {second_address(second)}" in cluster.shardwright("plan", ".").out
+    cluster.deploy()
+    assert reached(second, [third], BUS) == {("h3", BUS)}
+    assert cluster.drift() == set()
+
+
+@pytest.mark.long
+def test_members_are_admitted_from_the_addresses_that_nat_gives_them(lab: Lab, tmp_path: Path) -> None:
+    """The router of h1 uses another address for outgoing connections, and its own for those that come back."""
+    *members, stranger = lab.fresh(4)
+    first = members[0]
+    Router(first).hairpin()
+    on_router = ("ip", "netns", "exec", f"{first.machine.network.namespace(first.machine.number)}-nat")
+    run(*on_router, "ip", "address", "add", f"{second_address(first)}/24", "dev", "eth0")
+    for device, source in (("eth0", second_address(first)), ("lan", GATEWAY)):
+        rule = ("-I", "POSTROUTING", "-o", device, "-s", PRIVATE, "-j", "SNAT", "--to-source", source)
+        run(*on_router, "iptables", "-w", "-t", "nat", *rule)
+    rows = [{"name": host.name, "address": host.address, "instances": 2} for host in members]
+    rows[0] |= {"address": PRIVATE, "announce": first.address}
+    cluster = plain(tmp_path, members, replicas=1)
+    cluster.change(hosts=rows)
+    played = cluster.play("--tags", "host,cluster", timeout=900)
+    assert played.code == 0, played
+    assert {link.partition(":")[0] for link in inbound_links(first)} >= {GATEWAY}
+    assert {link.partition(":")[0] for link in inbound_links(members[1])} >= {second_address(first)}
+    assert reached(stranger, members, BUS, BUS + 1) == set()
+    cluster.deploy()
+    assert reached(first, members, BUS, BUS + 1) == every(members, BUS, BUS + 1)
 
 
 @pytest.mark.long

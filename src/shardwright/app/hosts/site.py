@@ -16,6 +16,7 @@ from shardwright.app.hosts import (
     catch_up,
     check_passwords,
     firewall,
+    member_sources,
     new_cluster_bus,
     nodes_conf_copies,
     stopped_spares,
@@ -322,6 +323,7 @@ class HostSite(RunHosts, KeepsDisks, KeepsLook, StartsServers, SwitchesBus):
             refusals += self._refused_starts()
         places = [replace(place, refusals=tuple(e for e in place.refusals if e in refusals)) for place in places]
         places = stopped_spares.announced(self, catch_up.announced(self, places))
+        places = member_sources.announced(self, places) if not refusals else places
         shared = [error for error in refusals if error not in own]
         return replace(places[0], refusals=(*places[0].refusals, *shared)), *places[1:]
 
@@ -619,6 +621,7 @@ class HostSite(RunHosts, KeepsDisks, KeepsLook, StartsServers, SwitchesBus):
 
     def prove_firewalls(self, names: Collection[str]) -> None:
         """Connect from all hosts of the run to the hosts with these names."""
+        names = {*names, *member_sources.admit(self)}
         sources = [host.spec for host in self.included]
         if targets := [host for host in sources if host.name in names]:
             with reporting(self.session.progress, FIREWALL_PROOF, count(len(targets), "host")):

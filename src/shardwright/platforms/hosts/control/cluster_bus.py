@@ -1,9 +1,11 @@
-"""The changes of the cluster bus that must not stop halfway. They run on the host, in a session of their own."""
+"""What a host itself says to servers about the cluster bus. Changes that must not stop halfway run in their own session."""
 
 from __future__ import annotations
 
 import shlex
 from collections.abc import Mapping, Sequence
+from contextlib import suppress
+from ipaddress import ip_address
 from posixpath import dirname
 
 from shardwright.engines import quote
@@ -18,6 +20,7 @@ from shardwright.platforms.hosts.changes.plan import Change
 from shardwright.platforms.hosts.control.host_access import HostInspection
 from shardwright.platforms.hosts.control.host_shell import HostShell
 from shardwright.platforms.hosts.state.host_questions import script_text
+from shardwright.ports import Shell
 from shardwright.rendering import render
 from shardwright.server.config_lines import values_of
 from shardwright.server.pending_settings import BUS_WATCH_SECONDS, BusSwitch
@@ -100,6 +103,29 @@ def renew_bus(shell: HostShell, host: HostInspection, limits: Mapping[Seat, str]
     if not output.ok:
         message = f"{host.spec.name} has not renewed the links of the cluster bus: {' '.join(output.errors)[-300:]}"
         raise ApplyError("tls-not-changed", message, hint="see that server's log, and deploy again")
+
+
+def sources_seen_by(
+    shell: Shell, source: HostInspection, targets: Sequence[HostInspection], login: Login | None
+) -> dict[str, str]:
+    """By the name of each of `targets` whose server answers: the address that it sees when `source` connects."""
+    blueprint, _ = source.blueprint_and_state
+    words = ["ask_all"]
+    for target in targets:
+        server = target.blueprint_and_state[0].servers[0]
+        words += [target.spec.name, target.spec.announced, str(server.client_ports[-1])]  # the last one has TLS
+    lines = (
+        f"secret={_secret(login)} config_root={shlex.quote(dirname(blueprint.certificate))}",
+        render("sh/talk.sh.j2", {"tls": blueprint.encrypted, "tls_client": ""}),
+        script_text("member_source.sh"),
+        f"{shlex.join(words)} </dev/null",
+    )
+    output = shell.read(source.spec, "\n".join(lines), seconds=SECONDS + len(targets))
+    found = {}
+    for _, name, place in (line.split("\t", 2) for line in output.lines if line.startswith("source\t")):
+        with suppress(ValueError):
+            found[name] = str(ip_address(place.rpartition(":")[0].strip("[]")))
+    return found
 
 
 def _secret(login: Login | None) -> str:

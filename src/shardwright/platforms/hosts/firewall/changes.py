@@ -11,7 +11,7 @@ NAT or another interface. These addresses are `Rules.learned`. They go when the 
 from __future__ import annotations
 
 import base64
-from collections.abc import Collection, Iterable, Iterator
+from collections.abc import Collection, Iterable, Iterator, Mapping
 from ipaddress import ip_address
 
 from shardwright.model.wording import count
@@ -69,6 +69,25 @@ def rules_in_force(blueprint: Blueprint, state: HostState) -> Rules | None:
     return earlier
 
 
+def unlinked_hosts(blueprint: Blueprint, state: HostState) -> list[str]:
+    """The names of the hosts that have no link to this one from an address that `cluster.yml` has for them."""
+    linked = _linked(rules_during_deploy(blueprint, state), state)
+    return [name for name, addresses in blueprint.linked_hosts if linked.isdisjoint(addresses)]
+
+
+def not_admitted(blueprint: Blueprint, state: HostState, sources: Mapping[str, str]) -> dict[str, str]:
+    """Those of `sources`, which are addresses by the names of hosts, that the rules keep from the cluster bus."""
+    admitted = rules_during_deploy(blueprint, state).member_sources
+    return {name: one for name, one in sources.items() if not covers(admitted, one) and not is_own(one, state)}
+
+
+def admission(blueprint: Blueprint, state: HostState, sources: Mapping[str, str]) -> Step:
+    """The change that adds `sources` to the table; see `not_admitted`."""
+    rules = rules_during_deploy(blueprint, state).with_learned(sources.values())
+    _, action = next(_table(blueprint, state, rules))
+    return f"admit {_listed(f'{name} from {address}' for name, address in sources.items())} to the cluster bus", action
+
+
 def is_own(address: str, state: HostState) -> bool:
     """Whether packets from `address` come through the loopback interface, which no rule closes."""
     return address in state.own or ip_address(address).is_loopback
@@ -88,11 +107,10 @@ def _still_needed(blueprint: Blueprint, state: HostState) -> tuple[str, ...]:
     """The learned addresses that a member may still need. A link that is down now proves nothing about its address."""
     assert blueprint.firewall is not None
     rules = rules_during_deploy(blueprint, state)
-    linked = _linked(rules, state)
-    if all(linked.intersection(addresses) for addresses in blueprint.linked_hosts):
+    if not unlinked_hosts(blueprint, state):
         return ()
     if set(rules.members) - set(blueprint.firewall.members):  # a host has left, and the others are proved to be linked
-        return tuple(address for address in rules.learned if address in linked)
+        return tuple(address for address in rules.learned if address in _linked(rules, state))
     return rules.learned
 
 

@@ -67,9 +67,9 @@ def with_rules(spec: ClusterSpec, blueprint: Blueprint) -> Blueprint:
         return blueprint
     if rules.is_bus_only and blueprint.manager is not ServiceManager.SYSTEMD:
         return replace(blueprint, unfiltered="the deploy can't use root and systemd there")
-    # The servers of one host are linked, too.
+    # Behind NAT, the links between the servers of one host go through the router, too.
     linked = (host for host in spec.hosts if host.name != blueprint.host or (host.announce and host.ports[1:]))
-    return replace(blueprint, firewall=rules, linked_hosts=tuple(map(_addresses, linked)))
+    return replace(blueprint, firewall=rules, linked_hosts=tuple((host.name, _addresses(host)) for host in linked))
 
 
 def as_far_as_possible(blueprint: Blueprint, state: FirewallState) -> Blueprint:
