@@ -7,12 +7,14 @@ from __future__ import annotations
 
 from collections.abc import Callable, Collection, Iterator
 from dataclasses import dataclass
+from ipaddress import ip_address
 
 from shardwright.model.auth_state import MEMBER_PREFIX
 from shardwright.model.hazard_kind import HazardKind
 from shardwright.model.option_words import ENVIRONMENT
 from shardwright.model.report import Finding, Severity
 from shardwright.platforms.guard_header import is_before
+from shardwright.spec.inventory import is_ip
 from shardwright.spec.model import ClusterSpec, Mode
 
 CODE = "upgrade-step"
@@ -46,6 +48,15 @@ class Upgrade:
         """Whether no other deployment can get its addresses."""
         return bool(self.spec.hosts) and all(host.address in ("127.0.0.1", "::1") for host in self.spec.hosts)
 
+    @property
+    def gets_bus_filter(self) -> bool:
+        """Whether a deploy closes its cluster bus although `cluster.yml` does not ask for that."""
+        spec = self.spec
+        if spec.mode is not Mode.CLUSTER or spec.firewall is not None or spec.security.trusted_network:
+            return False
+        remote = (host for host in spec.hosts if not (is_ip(host.address) and ip_address(host.address).is_loopback))
+        return any(remote) or (bool(spec.hosts) and spec.listeners.beyond_loopback)
+
 
 @dataclass(frozen=True, slots=True)
 class _Step:
@@ -59,6 +70,15 @@ class _Step:
 
 
 _STEPS = (
+    _Step(
+        "0.8.0",
+        "cluster bus",
+        lambda one: one.gets_bus_filter,
+        "a deploy now closes the bus ports to all but the members, with an nftables table on each host. It refuses a "
+        "new cluster without TLS where it can't",
+        "clients need no change. Name servers that cluster.yml does not list under firewall.members. If your network "
+        "protects the bus, and you want no table, add  trusted_network: true  under security",
+    ),
     _Step(
         "0.7.0",
         "alerts",

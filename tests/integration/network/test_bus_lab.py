@@ -45,6 +45,14 @@ def has_servers(hosts: list[LabHost]) -> bool:
     return any(host.exec(f"ss -Hltn sport = :{BUS}").stdout for host in hosts)
 
 
+def start_stock_server(host: LabHost) -> redis.Redis:
+    host.exec(f"systemctl mask redis-server && {INSTALL} redis-server", timeout=300)
+    server = "redis-server --dir /tmp --cluster-enabled yes --cluster-node-timeout 2000 --protected-mode no"
+    host.exec(f"systemd-run --unit=stock-server {server}")
+    wait_for(lambda: reached(host, [host], CLIENT), limit=60)
+    return redis.Redis(host.address, CLIENT)
+
+
 def second_address(host: LabHost) -> str:
     network, _, last = host.address.rpartition(".")
     return f"{network}.{int(last) + 100}"
@@ -67,11 +75,7 @@ def test_a_foreign_server_can_not_join(lab: Lab, tmp_path: Path) -> None:
     cluster.deploy()
     assert reached(stranger, members, CLIENT, BUS) == every(members, CLIENT)
 
-    stranger.exec(f"systemctl mask redis-server && {INSTALL} redis-server", timeout=300)
-    server = "redis-server --dir /tmp --cluster-enabled yes --cluster-node-timeout 2000 --protected-mode no"
-    stranger.exec(f"systemd-run --unit=stranger {server}")
-    foreign = redis.Redis(stranger.address, CLIENT)
-    wait_for(lambda: reached(stranger, [stranger], CLIENT), limit=60)
+    foreign = start_stock_server(stranger)
     for member in members:
         foreign.cluster("meet", member.address, CLIENT)
     wait_for(lambda: len(foreign.cluster("nodes")) == 1, "the end of its handshakes", 60)
@@ -176,6 +180,21 @@ def test_the_first_table_cuts_no_link_and_keeps_no_stranger(lab: Lab, tmp_path: 
 
 
 @pytest.mark.long
+def test_the_first_table_admits_a_node_that_the_spec_does_not_list(lab: Lab, tmp_path: Path) -> None:
+    *members, unlisted = lab.fresh(4)
+    cluster = plain(tmp_path, members, security=TRUSTED)
+    cluster.deploy()
+    start_stock_server(unlisted).cluster("meet", members[0].address, CLIENT)
+    wait_for(lambda: [len(inbound_links(member)) for member in members] == [3, 3, 3], limit=60)
+    cluster.change(security=PASSWORD)
+    cluster.deploy()
+    assert reached(unlisted, members, BUS) == every(members, BUS)
+    unlisted.exec("systemctl stop stock-server")
+    cluster.deploy()
+    assert reached(unlisted, members, BUS) == set()
+
+
+@pytest.mark.long
 @pytest.mark.parametrize("tls", [None, True])
 def test_a_member_is_admitted_from_its_second_interface(lab: Lab, tmp_path: Path, tls: bool | None) -> None:
     *members, stranger = lab.fresh(4)
@@ -222,15 +241,31 @@ def test_members_are_admitted_from_the_addresses_that_nat_gives_them(lab: Lab, t
 
 
 @pytest.mark.long
-def test_deployments_on_two_addresses_of_a_host_share_their_ports(lab: Lab, tmp_path: Path) -> None:
-    *members, stranger = lab.fresh(4)
-    for host in members:
-        host.exec(f"ip address add {second_address(host)}/24 dev eth0")
-    rows = [{"name": host.name, "address": second_address(host), "connect": host.address} for host in members]
-    plain(tmp_path / "one", members).deploy()
-    other = plain(tmp_path / "two", members, name="other", security=TRUSTED)
-    other.change(hosts=rows)
+def test_two_deployments_on_a_host_have_a_table_each(lab: Lab, tmp_path: Path) -> None:
+    first, second, third, fourth = lab.fresh(4)
+    one = plain(tmp_path / "one", [first, second, third])
+    other = plain(tmp_path / "two", [first, second, fourth], name="other", port=7000)
+    one.deploy()
     other.deploy()
-    for host in members:
-        stranger.exec(["timeout", "4", "bash", "-c", f": <>/dev/tcp/{second_address(host)}/{BUS}"])
-    assert reached(stranger, members, BUS) == set()
+    assert reached(third, [first], BUS, 17000) == {("h1", BUS)}
+    assert reached(fourth, [first], BUS, 17000) == {("h1", 17000)}
+    assert one.run("remove", "--data", "allow=stops-servers", timeout=900).code == 0
+    assert "trial" not in traces([first, second, third])
+    assert reached(third, [first], 7000, 17000) == {("h1", 7000)}
+
+
+@pytest.mark.long
+def test_a_cluster_on_ipv6_is_filtered(lab: Lab, tmp_path: Path) -> None:
+    *members, stranger = hosts = lab.fresh(4)
+    addresses = [f"fd53:57::{number}" for number in range(1, 5)]
+    for host, address in zip(hosts, addresses, strict=True):
+        host.exec(f"ip address add {address}/64 dev eth0 nodad")
+    rows = [
+        {"name": h.name, "address": a.upper(), "connect": h.address} for h, a in zip(members, addresses, strict=False)
+    ]
+    cluster = plain(tmp_path, members, transport="ssh")
+    cluster.change(hosts=rows)
+    cluster.deploy()
+    assert cluster.deploy().changed_nothing
+    for port, code in ((CLIENT, 0), (BUS, 124)):
+        assert stranger.exec(f"timeout 4 bash -c ': <>/dev/tcp/{addresses[0]}/{port}'", check=False).returncode == code

@@ -13,7 +13,7 @@ from shardwright.platforms.guard_header import version_of
 HOSTS = [{"name": f"h{n}", "address": f"192.0.2.{n}", "zone": f"z{n}", "instances": 2} for n in (1, 2, 3)]
 ON_HOSTS = {"name": "cache", "engine": "valkey", "hosts": HOSTS}
 IN_PODS = {"name": "cache", "engine": "valkey", "platform": "kubernetes", "shards": 3, "kubernetes": {"image": "v:9"}}
-SINCE_0_5 = ["older copies", "members", "host keys"]
+SINCE_0_5 = ["cluster bus", "older copies", "members", "host keys"]
 
 
 @pytest.mark.parametrize(
@@ -40,8 +40,10 @@ def test_a_first_deploy_has_no_earlier_version():
 @pytest.mark.parametrize(
     ("version", "fields", "facts", "subjects"),
     [
-        ("0.6.0", ON_HOSTS, {}, []),
-        ("0.6.0", ON_HOSTS | {"exporter": True}, {}, ["alerts"]),
+        ("0.7.0", ON_HOSTS, {}, ["cluster bus"]),
+        ("0.7.0", ON_HOSTS | {"firewall": {"clients": []}}, {}, []),
+        ("0.6.0", ON_HOSTS, {}, ["cluster bus"]),
+        ("0.6.0", ON_HOSTS | {"exporter": True}, {}, ["cluster bus", "alerts"]),
         ("0.6.0", IN_PODS | {"exporter": {"image": "e:1"}}, {"by_chart": True}, []),
         ("0.5.0", ON_HOSTS, {}, SINCE_0_5),
         ("0.5.0", ON_HOSTS, {"allowed": ["starts-empty"]}, [*SINCE_0_5, "starts-empty"]),

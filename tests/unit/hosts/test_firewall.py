@@ -18,7 +18,7 @@ from shardwright.platforms.hosts.firewall.firewalld import Firewalld, parse_zone
 from shardwright.platforms.hosts.firewall.rules import Opening, Rules
 from shardwright.platforms.hosts.firewall.state import FirewallState, Peer
 from shardwright.platforms.hosts.firewall.ufw import Ufw, parse_rules
-from shardwright.platforms.hosts.firewall.wanted import needed_ports
+from shardwright.platforms.hosts.firewall.wanted import as_far_as_possible, needed_ports
 from shardwright.platforms.hosts.state.parse import parse
 from shardwright.report.placement_text import ports_text
 from shardwright.spec.model import Ssh
@@ -225,3 +225,95 @@ def test_without_the_field_the_plan_lists_the_ports() -> None:
         ("16379", "only the cluster's hosts"),
     ]
     assert listed(SPEC) == listed(specs.local()) == ""
+
+
+# --- the default: only the cluster bus ---------------------------------------------------------------------------------
+
+PLAIN = specs.blueprint_of(specs.lab())
+BUS_RULES = PLAIN.firewall
+OTHERS = [host.address for host in SPEC.hosts[1:]]
+
+
+def links(*addresses: str) -> tuple[Peer, ...]:
+    return tuple(Peer(address, 16379, True) for address in addresses)
+
+
+def test_by_default_only_the_bus_is_closed() -> None:
+    assert BUS_RULES.ports == (16379,)
+    assert BUS_RULES.members == tuple(host.address for host in SPEC.hosts)
+    assert "6379 " not in table.table_text(TAG, BUS_RULES).replace("16379", "")
+    with_ufw = host_with(ufw=Ufw(active=True))
+    assert not any("ufw" in text for text, _ in changes.opening_changes(PLAIN, with_ufw))
+
+
+def test_which_specs_get_which_rules() -> None:
+    trusted = replace(specs.lab().security, trusted_network=True)
+    members = FirewallSpec(clients=None, members=(STRANGER,))
+    assert specs.blueprint_of(specs.local()).firewall is None
+    assert specs.blueprint_of(specs.local()).unfiltered == ""
+    assert specs.blueprint_of(replace(specs.lab(), security=trusted)).firewall is None
+    assert specs.blueprint_of(replace(SPEC, security=trusted)).firewall == RULES
+    extended = specs.blueprint_of(replace(SPEC, security=trusted, firewall=members))
+    assert extended.firewall == BUS_RULES.with_members([STRANGER])
+    assert "systemd" in specs.blueprint_of(specs.alpine()).unfiltered
+
+
+def test_a_host_that_can_not_filter_refuses_nothing_and_keeps_its_table() -> None:
+    state = host_with(BUS_RULES, nft_refusal="nft list tables: Operation not permitted")
+    blueprint = as_far_as_possible(PLAIN, state.firewall)
+    assert "Operation not permitted" in blueprint.unfiltered
+    assert list(refusals.refusals(HOST, blueprint, state, STRANGER)) == []
+    assert changes.opening_changes(blueprint, state) == []
+    assert [error.code for error in refusals.refusals(HOST, BLUEPRINT, state, "")] == ["firewall-unreadable"]
+
+
+def test_only_the_default_rules_may_fail() -> None:
+    state = host_with(has_nft=False)
+    for blueprint, expected in ((PLAIN, True), (BLUEPRINT, False)):
+        steps = [*changes.install_changes(blueprint, state), *changes.opening_changes(blueprint, state)]
+        assert [changes.is_optional(blueprint, action) for _, action in steps] == [expected] * 5
+
+
+def test_without_the_field_the_rules_in_ufw_go_before_the_record_of_them() -> None:
+    ufw = Ufw(active=True, rules=tuple((opening, TAG.encode().hex()) for opening in RULES.openings()))
+    removal, closing, *_ = (text for text, _ in changes.opening_changes(PLAIN, host_with(RULES, ufw=ufw)))
+    assert removal.startswith("remove 13 rules (ufw)")
+    assert closing == "close ports 16379 to all but 6 members (nftables)"
+
+
+def test_a_former_bus_port_that_clients_now_use_is_not_closed() -> None:
+    state = host_with(replace(BUS_RULES, bus_ports=(6379, 17000)))
+    assert changes.rules_during_deploy(PLAIN, state).ports == (16379, 17000)
+
+
+def test_only_a_first_table_admits_whoever_is_linked() -> None:
+    peers = (*links(STRANGER, OTHERS[0], "127.0.0.1"), Peer("198.51.100.8", 16379, False))
+    assert changes.rules_during_deploy(PLAIN, host_with(peers=peers)).learned == (STRANGER,)
+    assert changes.rules_during_deploy(PLAIN, host_with(BUS_RULES, peers=peers)).learned == ()
+
+
+@pytest.mark.parametrize(
+    ("linked", "called", "former_members", "stays"),
+    [
+        ([*OTHERS, STRANGER], (), (), False),  # no member needs it
+        ([*OTHERS, STRANGER], (STRANGER,), (), True),  # a node that the spec does not list
+        (OTHERS, (STRANGER,), (), False),
+        ([*OTHERS[1:], STRANGER], (), (), True),
+        (OTHERS[1:], (), (), True),  # its link is down just now
+        ([*OTHERS[1:], STRANGER], (), ("10.99.0.99",), True),
+        (OTHERS[1:], (), ("10.99.0.99",), False),  # it may be the removed host's
+    ],
+)
+def test_a_learned_address_stays_while_a_member_may_need_it(linked, called, former_members, stays: bool) -> None:
+    earlier = BUS_RULES.with_learned([STRANGER]).with_members(former_members)
+    state = host_with(earlier, peers=links(*linked), called=called)
+    assert changes.rules_during_deploy(PLAIN, state).admits(STRANGER, 16379)
+    assert changes.final_rules(PLAIN, state).admits(STRANGER, 16379) is stays
+
+
+def test_the_record_of_the_default_rules_is_read() -> None:
+    record = (
+        '# rules 1 {"client_ports": [], "metrics_ports": [], "bus_ports": [16379], "members": ["10.0.0.2"], '
+        '"clients": [], "metrics": [], "learned": ["10.0.1.2"]}'
+    )
+    assert table.recorded_rules(record) == Rules(bus_ports=(16379,), members=("10.0.0.2",), learned=("10.0.1.2",))

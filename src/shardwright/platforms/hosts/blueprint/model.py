@@ -214,7 +214,7 @@ class Blueprint:
         layout: fields of `cluster.yml` that can't change while a server runs, with their values.
         firewall: who may reach the ports; None if the host gets no rules.
         unfiltered: why the host can't have the default rules, so that its cluster bus is open; otherwise empty.
-        linked_hosts: with `firewall`, the name and the addresses in `cluster.yml` of each host whose servers connect to this one.
+        linked_hosts: with `firewall`, name and addresses of each host whose servers connect to this one.
         listeners: the addresses on which servers and Sentinels listen; see `Listeners.on`.
         socket_group: the group of the servers' Unix sockets; empty for that of `user`.
         announce: the address by which others know the host, if it is behind NAT. Instances have its own address.

@@ -107,10 +107,12 @@ def _still_needed(blueprint: Blueprint, state: HostState) -> tuple[str, ...]:
     """The learned addresses that a member may still need. A link that is down now proves nothing about its address."""
     assert blueprint.firewall is not None
     rules = rules_during_deploy(blueprint, state)
+    linked = [address for address in rules.learned if address in _linked(rules, state)]
     if not unlinked_hosts(blueprint, state):
-        return ()
+        # Links in both directions are those of a node that `cluster.yml` does not list. Anybody can open just one.
+        return tuple(address for address in linked if address in state.firewall.called)
     if set(rules.members) - set(blueprint.firewall.members):  # a host has left, and the others are proved to be linked
-        return tuple(address for address in rules.learned if address in _linked(rules, state))
+        return tuple(linked)
     return rules.learned
 
 

@@ -30,6 +30,7 @@ class FirewallState:
         table: the lines of our table in the kernel; empty if it is not loaded.
         recorded: the rules in our file; None if there is none.
         enabled: whether our unit starts at boot.
+        called: the addresses to which our servers have opened connections.
         ssh: the addresses of both ends of our ssh connection, client first, as the host sees them; empty if unknown.
         failures: what firewalld and ufw said if they could not be asked.
     """
@@ -42,11 +43,12 @@ class FirewallState:
     firewalld: Firewalld = field(default_factory=Firewalld)
     ufw: Ufw = field(default_factory=Ufw)
     peers: tuple[Peer, ...] = ()
+    called: tuple[str, ...] = ()
     ssh: tuple[str, ...] = ()
     failures: tuple[str, ...] = ()
 
 
-def parse_firewall(rows: Iterable[Sequence[str]], peers: Iterable[Peer]) -> FirewallState:
+def parse_firewall(rows: Iterable[Sequence[str]], peers: Iterable[Peer], called: Iterable[str] = ()) -> FirewallState:
     """The state from rows of a key and a text. Ignores what it can't read."""
     pairs = [(row[0], row[1]) for row in rows]
     last = dict(pairs)
@@ -64,6 +66,7 @@ def parse_firewall(rows: Iterable[Sequence[str]], peers: Iterable[Peer]) -> Fire
         firewalld=Firewalld(last.get("default-zone", ""), zones),
         ufw=Ufw("Status: active" in texts("ufw"), "ufw-without-ipv6" not in last, parse_rules(texts("ufw-rule"))),
         peers=tuple(peers),
+        called=tuple(called),
         ssh=tuple(last.get("ssh", "").split()[0:3:2]),
         failures=texts("failed"),
     )

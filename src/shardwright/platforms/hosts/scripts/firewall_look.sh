@@ -58,13 +58,15 @@ if [ "$scope" = all ] && command -v ufw >/dev/null; then
   grep -hs '^### tuple ###' /etc/ufw/user.rules "$@" | rows ufw-rule
 fi
 
-# Who is connected (01), or was within the last minute (06).
+# Who is connected (01), or was within the last minute (06). And whom the user that listens (0A) on our ports has called.
 cat /proc/net/tcp /proc/net/tcp6 2>/dev/null | awk -v ports="$ports" '
   BEGIN { n = split(ports, p, " "); for (i = 1; i <= n; i++) ours[p[i]] }
   $4 == "01" || $4 == "06" {
     split($2, here, ":"); split($3, there, ":")
     if (here[2] in ours && !seen[there[1], here[2], $4]++) print "firewall-peer\t" there[1] "\t" here[2] "\t" $4
-  }'
+  }
+  $4 == "0A" { split($2, here, ":"); listening[here[2]]; if (here[2] in ours) users[$8] }
+  $4 == "01" && $8 in users && !(here[2] in listening) && !called[there[1]]++ { print "firewall-called\t" there[1] }'
 
 # sudo drops SSH_CONNECTION, but a parent process still has it.
 pid=$$

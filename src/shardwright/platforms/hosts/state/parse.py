@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterable, Iterator, Mapping
+from contextlib import suppress
 from dataclasses import replace
 from ipaddress import IPv6Address, ip_address
 
@@ -205,7 +206,7 @@ class _Reader:
             mounted=tuple((r[0], MountState(r[1], r[2], r[3])) for r in self.all("mounted")),
             fstab=tuple((r[0], MountState(r[1], r[2], r[3])) for r in self.all("fstab")),
             disks=self._disks(),
-            firewall=parse_firewall(self.all("firewall"), self._peers()),
+            firewall=parse_firewall(self.all("firewall"), self._peers(), self._called()),
             selinux=self.one("selinux")[0],
             mislabeled=tuple((r[0], r[1], r[2]) for r in self.all("label")),
             no_restorecon=bool(self.all("no-restorecon")),
@@ -340,6 +341,11 @@ class _Reader:
                 continue
             mapped = address.ipv4_mapped if isinstance(address, IPv6Address) else None
             yield Peer(str(mapped or address), port, established=row[2] == "01")
+
+    def _called(self) -> Iterator[str]:
+        for row in self.all("firewall-called"):
+            with suppress(ValueError):
+                yield str(ip_address(proc_address(row[0])))
 
     def _disks(self) -> tuple[tuple[str, DiskState], ...]:
         found = []
