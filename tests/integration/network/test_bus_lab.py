@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import subprocess
 from pathlib import Path
 
 import pytest
@@ -10,8 +11,10 @@ from tests.integration.network.test_firewall_lab import BUS, CLIENT, INSTALL, UF
 from tests.kit.lab import Lab, LabHost
 from tests.kit.lab.common import LabError, run
 from tests.kit.lab.nat import GATEWAY, PRIVATE, Router
-from tests.kit.projects.environments import client
+from tests.kit.projects.environments import CANARY, SHARDWRIGHT, client
+from tests.kit.traffic.writer import writing
 from tests.kit.waiting import wait_for
+from tests.released.record import check_out
 
 pytestmark = [pytest.mark.lab, pytest.mark.timeout(900)]
 
@@ -155,6 +158,47 @@ def test_a_new_cluster_is_refused_where_nothing_filters(lab: Lab, tmp_path: Path
     hosts[0].exec("rm /usr/local/sbin/nft && dpkg --purge nftables")
     hosts[0].exec(r"printf 'Package: nftables\nPin: version *\nPin-Priority: -1\n' >/etc/apt/preferences.d/no-nft")
     assert "[bus-not-filtered]" in repr(cluster.deploy())
+
+
+@pytest.mark.long
+def test_a_restore_goes_on_where_nothing_filters(lab: Lab, tmp_path: Path) -> None:
+    hosts = lab.fresh(3)
+    cluster = plain(tmp_path, hosts, engine="bundled")
+    cluster.deploy()
+    with redis.RedisCluster(hosts[0].address, CLIENT, password=CANARY) as application:
+        application.set("key", "value")
+    assert cluster.shardwright("backup", ".", "--to", "backups").code == 0
+    assert cluster.run("remove", "--data", "confirm_data=trial").code == 0
+    hosts[0].exec("dpkg --purge nftables")
+    cluster.refuses("[bus-unprotected]")
+    for options in (("--dry",), ()):
+        restored = cluster.shardwright("deploy", ".", "--from-backup", "backups", *options)
+        assert restored.code == 0, restored
+    assert "[bus-not-filtered]" in restored.err
+    with redis.RedisCluster(hosts[0].address, CLIENT, password=CANARY) as application:
+        assert application.get("key") == b"value"
+
+
+@pytest.mark.long
+def test_the_upgrade_closes_the_bus_and_loses_no_write(lab: Lab, tmp_path: Path) -> None:
+    *members, stranger = lab.fresh(4)
+    members[0].exec("dpkg --purge nftables")
+    connect_from_second_interface(members[0], [members[1]])
+    cluster = plain(tmp_path / "cache", members, replicas=1)
+    cluster.change(hosts=[{"name": host.name, "address": host.address, "instances": 2} for host in members])
+    variables = cluster.environ() | {"PYTHONPATH": str(check_out("0.7.0", tmp_path / "release").parent)}
+    subprocess.run(
+        [SHARDWRIGHT, "deploy", "cluster.yml"], cwd=cluster.directory, env=variables, check=True, timeout=600
+    )
+    assert reached(stranger, members, BUS) == every(members, BUS)
+
+    with writing(CLIENT, CANARY, members[0].address, pause=0.02) as told:
+        cluster.deploy()
+    assert reached(stranger, members, BUS, BUS + 1) == set()
+    assert reached(members[0], members, BUS, BUS + 1) == every(members, BUS, BUS + 1)
+    assert told.acknowledged
+    with redis.RedisCluster(members[0].address, CLIENT, password=CANARY, decode_responses=True) as application:
+        assert application.mget_nonatomic(list(told.acknowledged)) == list(told.acknowledged.values())
 
 
 @pytest.mark.long
