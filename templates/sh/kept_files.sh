@@ -2,7 +2,8 @@
 # Reads one set of files aside, for an import. Runs as the user of a server, with the set's directory and a verb.
 # After a success, its last line is `done`.
 #
-#   list                    the files that a server would load, with their sizes; and how they were imported, if they were
+#   list                    the files that a server would load, with their sizes; how they were imported, if they were;
+#                           and how many bytes the successor of a cut-off primary had not received, if the guard knew that
 #   read FILE BYTES NUMBER  this piece of a file, as base64
 #   imported HOW            note the import: runs no longer report the set, and it may expire
 set -u
@@ -15,6 +16,7 @@ list() {
     for file in "$@"; do
         [ ! -f "$file" ] || stat -c 'file %s %n' "$file" || return 1
     done
+    grep -s '^unreceived ' replaced
     [ ! -f imported ] || echo "imported $(cat imported)"
 }
 

@@ -131,9 +131,9 @@ def packed_set(key: bytes, expires: bytes, value: bytes, *, replace: bool) -> by
     return b"*%d\r\n$3\r\nSET\r\n$%d\r\n%b\r\n$%d\r\n%b\r\n%b" % (words, len(key), key, len(value), value, options)
 
 
-def delete_key(key: bytes) -> Command:
-    """Delete a key. The server frees a large one in the background."""
-    return ("UNLINK", key)
+def delete_key(key: bytes, *more: bytes) -> Command:
+    """Delete keys. The server frees large ones in the background."""
+    return ("UNLINK", key, *more)
 
 
 TALLY: Command = ("PUBSUB", "SHARDNUMSUB")

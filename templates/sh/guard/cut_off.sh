@@ -150,6 +150,7 @@ note_replicas() {
 
 # Keeps the links or drops them, once it is known how the server resyncs. If they can't be kept, as on a full disk, it tries again.
 judge_demotion() { # PORT
+    unreceived=''
     if [ -z "$role" ]; then # only the files tell that a full copy may have come
         [ $((silences += 1)) -ge 10 ] && ! has_links "$cut_off" || return 0
     else
@@ -164,10 +165,11 @@ judge_demotion() { # PORT
 }
 
 # Whether the new primary had followed this one beyond its last write. It remembers where its former history has ended.
+# If not, `unreceived` may tell an import how many bytes at the end of the append-only file include all writes that it lacks.
 heir_has_writes() {
     end=$(end_of_writes "$cut_off")
-    if [ "$end" != "$noted_end" ]; then # until it loads the full copy, the server still tells where it has stopped
-        says '^master_link_status:down' && ! says '^(async_)?loading:1' && has_links "$cut_off" || return 1
+    # Until it loads the full copy, the server still tells where it has stopped.
+    if [ "$end" != "$noted_end" ] && says '^master_link_status:down' && ! says '^(async_)?loading:1' && has_links "$cut_off"; then
         earlier_offset=$noted_offset
         note_position
         [ "$noted_offset" -gt "$earlier_offset" ] || return 1
@@ -179,7 +181,11 @@ heir_has_writes() {
     read_field master_replid2
     [ "$field" = "${noted_id:--}" ] || return 1
     read_field second_repl_offset
-    [ "${field:-0}" -gt "$noted_offset" ]
+    lag=$((noted_offset + 1 - ${field:-0}))
+    [ "$end" != "$noted_end" ] || [ "$lag" -gt 0 ] || return 0
+    unreceived=$(printf '%s\n-\n%s\n' "$noted_end" "$end" | awk -v bytes="$((lag > 0 ? lag : 0))" '
+        $1 == "-" { is_end = 1 } is_end { bytes += $2 - noted[$1] } !is_end { noted[$1] = $2 } END { printf "%.0f", bytes }')
+    return 1
 }
 
 gave_slots_away() { # PORT: a primary may follow the one that has taken its last slot
@@ -192,7 +198,7 @@ gave_slots_away() { # PORT: a primary may follow the one that has taken its last
 keep_links() { # PORT: makes a set of files aside of them
     { [ "$appendonly" = yes ] || ! keeps_none; } && (data=$cut_off rdb=$cut_off/dump.rdb && has_writes) || return 0
     name_set
-    data_facts "$cut_off" "$appendonly" >"$cut_off/facts" && : >"$cut_off/replaced" &&
+    data_facts "$cut_off" "$appendonly" >"$cut_off/facts" && echo "${unreceived:+unreceived $unreceived}" >"$cut_off/replaced" &&
         mkdir -p "$data/aside" && mv "$cut_off" "$kept" || return 1
     rm -f "$kept/alone"
     sync -d "$kept/facts" "$kept" "$data/aside" "$data"

@@ -11,6 +11,7 @@ from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
 from pathlib import Path
 
+from shardwright.app.imports.program import tried_in_vain
 from shardwright.app.session import Session
 from shardwright.app.site import MOST_OUTPUT, DataShell
 from shardwright.backups.control.snapshot_server import SEAT, loaded_snapshot
@@ -27,6 +28,7 @@ from shardwright.server.replies import printable
 
 PIECE_BYTES = MOST_OUTPUT // 2
 _SNAPSHOT = "dump.rdb"
+_UNRECEIVED = re.compile(r"unreceived (\d{1,18})")
 _FILE = re.compile(r"file (\d+) (dump\.rdb|appendonly\.aof|appendonlydir/appendonly\.aof[\w.]*)")
 
 
@@ -36,18 +38,22 @@ class KeptFiles:
     Attributes:
         name: as the user wrote it.
         sizes: the bytes of each file that a server would load.
+        directory: where they are on their server.
         imported: what `note_import` has noted; empty if no import has ended.
+        unreceived: at most so many bytes of writes at their end have not reached the new primary; 0 if unknown.
     """
 
     def __init__(self, kept: KeptSet, shell: DataShell) -> None:
-        self.name, self._shell, self._directory = str(kept), shell, f"{shell.data}/aside/{kept.time}"
+        self.name, self._shell, self.directory = str(kept), shell, f"{shell.data}/aside/{kept.time}"
         self.sizes: dict[str, int] = {}
-        self.imported = ""
+        self.imported, self.unreceived = "", 0
         for line in self._run("list"):
             if file := _FILE.fullmatch(line):
                 self.sizes[file[2]] = int(file[1])
             elif line.startswith("imported "):
                 self.imported = line.removeprefix("imported ")
+            elif note := _UNRECEIVED.fullmatch(line):
+                self.unreceived = int(note[1])
         if not self.sizes:
             raise self._unreadable("it has no data files")
 
@@ -72,17 +78,22 @@ class KeptFiles:
                 raise unreadable(text, "name a directory with more room in $TMPDIR") from error
 
     @contextmanager
-    def loaded(self, directory: Path, program: Path, modules: Sequence[Module]) -> Iterator[Source]:
-        """Provide a throw-away server with the files that `fetch` has copied."""
+    def loaded(
+        self, directory: Path, program: Path, modules: Sequence[Module], lacking: PlanError | None = None
+    ) -> Iterator[Source]:
+        """Provide a throw-away server with the files that `fetch` has copied. For `lacking`, see `LoadableFile`."""
         settings = {
             "dir": str(directory),
             "dbfilename": _SNAPSHOT,
             "appendonly": "no" if _SNAPSHOT in self.sizes else "yes",
             "auto-aof-rewrite-percentage": "0",
             "sanitize-dump-payload": "yes",
+            "replica-read-only": "no",  # see `drop_other_keys`
             # A server runs any command of an append-only file, and the servers' user can write that file.
             **{f"rename-command {name}": "" for name in BEYOND_KEYS},
         }
+        if lacking is not None:  # a server would otherwise skip a command whose options it does not know
+            settings |= {"rdb-version-check": "relaxed", "propagation-error-behavior": "panic"}
         largest = max(self.sizes, key=self.sizes.__getitem__)  # it sets the time limit
         try:
             with loaded_snapshot(program, directory / largest, modules, settings) as reader:
@@ -90,8 +101,10 @@ class KeptFiles:
         except ApplyError as error:
             if error.code != "snapshot-refused":
                 raise
+            if lacking is not None:
+                raise tried_in_vain(lacking, error.reason) from error
             text = f"{self.name} can't be loaded; the engine on this machine says: {error.reason}"
-            hint = f"if it is damaged, repair a copy of {self._directory}. Or name its engine: --data server=FILE"
+            hint = f"if it is damaged, repair a copy of {self.directory}. Or name its engine: --data server=FILE"
             raise unreadable(text, hint) from error
 
     def note_import(self, how: str) -> None:
@@ -110,7 +123,7 @@ class KeptFiles:
         return piece[:wanted]  # its server may still append to it
 
     def _run(self, *words: str, changes: bool = False) -> Sequence[str]:
-        command = ("sh", "-c", render("sh/kept_files.sh", {}), "sh", self._directory, *words)
+        command = ("sh", "-c", render("sh/kept_files.sh", {}), "sh", self.directory, *words)
         lines = self._shell.run(command, changes=changes)
         if lines and lines[-1] == "done":
             return lines[:-1]

@@ -18,6 +18,7 @@ from shardwright.app.imports.meter import Meter
 from shardwright.app.imports.program import Programs
 from shardwright.app.imports.steps import CompareKeys, CopyKeys, ImportStep, LoadFunctions, NoteImport, plan_of
 from shardwright.app.imports.target import open_target, own_mark
+from shardwright.app.imports.unreceived_writes import drop_other_keys, names_written_last
 from shardwright.app.job import Job
 from shardwright.app.session import Session
 from shardwright.backups.control.ask_servers import read_functions
@@ -39,6 +40,8 @@ from shardwright.model.wording import count, size
 
 ADDED, REPLACED = "added", "replaced"
 """How a set was imported. These words are stored beside its files."""
+NAMED = 50
+"""Keys with other values that a run names, so that the user can look at them."""
 
 
 def import_kept_sets(session: Session, sets: Sequence[KeptSet]) -> None:
@@ -59,15 +62,15 @@ def import_kept_sets(session: Session, sets: Sequence[KeptSet]) -> None:
                 session.notes.append(f"nothing to import: {files.name} was imported before")
                 continue
             with ExitStack() as held:
-                source = _load(session, files, programs, engine, target, held)
-                execute(session, _KeptImport(session, target, files, source, engine, replaces))
+                source, is_narrowed = _load(session, files, programs, engine, target, held)
+                execute(session, _KeptImport(session, target, files, source, engine, replaces, is_narrowed))
 
 
 def _load(
     session: Session, files: KeptFiles, programs: Programs, engine: Origin, target: Target, held: ExitStack
-) -> Source:
-    """Fetch the files, and keep them loaded until `held` closes."""
-    program = programs.reader_of(format_of(*engine), files.name, source=engine)
+) -> tuple[Source, bool]:
+    """Fetch the files, and keep them loaded until `held` closes. Also return whether only the last writes are left."""
+    program, lacking = programs.reader_or_bundled(format_of(*engine), files.name, engine)
     # An append-only file does not say how much memory it needs. It is a copy of one of these shards.
     needed = max(load.memory for load in target.loads().values())
     hazards = tuple(local_hazards(needed, available_memory()))
@@ -77,12 +80,20 @@ def _load(
     meter = Meter(session, target.context.clock)
     with meter.planning(f"load {files.name} on this machine"):
         files.fetch(directory, lambda fetched: meter.tell(f"{size(fetched)} of {total}"))
-        return held.enter_context(files.loaded(directory, program, local_modules(session.environment.spec, program)))
+        modules = local_modules(session.environment.spec, program)
+        source = held.enter_context(files.loaded(directory, program, modules, lacking))
+        names = names_written_last(directory, files.unreceived) if files.unreceived else None
+        if names is not None:
+            drop_other_keys(source, names)
+    return source, names is not None
 
 
 @dataclass
 class _KeptImport(Job[ImportStep]):
-    """The import of one set, which `source` has loaded. `_functions` are the libraries to load."""
+    """The import of one set, which `source` has loaded. `_functions` are the libraries to load.
+
+    `is_narrowed`: whether `source` has only the keys that a cut-off primary wrote after the cut.
+    """
 
     session: Session
     target: Target
@@ -90,13 +101,14 @@ class _KeptImport(Job[ImportStep]):
     source: Source
     engine: Origin
     replaces: bool
+    is_narrowed: bool
     _checks: Checks = field(init=False)
     _functions: dict[str, bytes] = field(init=False)
     subject = "the import"
 
     def plan(self) -> Plan[ImportStep]:
         name = self.files.name
-        self._checks = checks = Checks(self.target, keeps=not self.replaces)
+        self._checks = checks = Checks(self.target, keeps=not self.replaces, named=NAMED)
         with reporting(self.session.progress, f"check {name}"):
             checks.add(self.source, self.engine)
         for warning in checks.warnings:
@@ -134,10 +146,11 @@ class _KeptImport(Job[ImportStep]):
 
     def remarks(self, plan: Plan[ImportStep]) -> Iterator[str]:  # noqa: ARG002 - as in `Job`
         yield from self._other_values("would be")
+        yield from self._scope()
         yield f"would add {count(self._missing, 'missing key')} of {self.files.name}"
 
     def finish(self) -> None:
-        self.session.notes += self._other_values("were")
+        self.session.notes += (*self._other_values("were"), *self._scope())
         self.session.notes.append(f"added {count(self._missing, 'missing key')} of {self.files.name}")
 
     @property
@@ -153,12 +166,24 @@ class _KeptImport(Job[ImportStep]):
             text = f"the servers differ from {self.files.name} in {count(differing - kept, 'more key')}"
             self.session.warn(f"{text}; that is right only if clients have changed these meanwhile")
 
+    def _scope(self) -> Iterator[str]:
+        """What the import can't know."""
+        if self.is_narrowed:
+            keys = count(self._checks.keys, "key")
+            yield f"only the {keys} of the last writes before the failover count; the new primary has received all others"
+        if self._missing:
+            yield "a missing key may also be one that a client has deleted since: nothing tells them apart"
+
     def _other_values(self, verb: str) -> Iterator[str]:
         keys = self._checks.replaced
         if keys and self.replaces:
             yield f"{verb} replaced: {keys}"
         elif keys:
             yield f"{verb} kept, although the files have other values: {keys}"
+            yield (
+                f"either value may be the later one. Their server keeps {self.files.directory} for 3 days after the import. "
+                "To read the values there:  shardwright explain crash#read-the-values-in-a-set"
+            )
             yield self.session.worded(
                 "to replace them, and lose what clients wrote to them since: --data allow=overwrites-keys"
             )

@@ -7,11 +7,10 @@ from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass, replace
 from pathlib import Path
 
-from shardwright.app.imports.program import MISSING, Programs
+from shardwright.app.imports.program import Programs, tried_in_vain
 from shardwright.app.session import Session
 from shardwright.backups.control.snapshot_server import SEAT, available_memory, loaded_snapshot
 from shardwright.backups.restore_hazards import local_hazards
-from shardwright.engines.snapshot_formats import VALKEY_FORMAT
 from shardwright.engines.version import Version
 from shardwright.errors import ApplyError, PlanError, SpecError
 from shardwright.imports.control.checks import Origin
@@ -59,8 +58,7 @@ class LoadableFile:
 
     def _refusal(self, reason: str) -> PlanError:
         if self.lacking is not None:
-            text = f"{self.lacking.message}. The bundled engine has tried it, and says: {reason}"
-            return PlanError(MISSING, text, hint=self.lacking.hint)
+            return tried_in_vain(self.lacking, reason)
         text = f"{self.file.path} can't be loaded; the engine on this machine says: {reason}"
         hint = "if it is damaged or cut off, copy it again. Or name the engine that wrote it: --data server=FILE"
         return unreadable(text, hint)
@@ -73,12 +71,7 @@ def loadable_file(session: Session, programs: Programs, path: Path) -> LoadableF
         PlanError: no program reads the file, it is no whole snapshot, or this machine lacks the memory for it.
     """
     file = RdbFile.of(path, session.resources)
-    try:
-        loadable = LoadableFile(file, programs.reader_of(file.format, str(file.path)))
-    except PlanError as error:
-        if programs.bundled is None or file.format >= VALKEY_FORMAT:
-            raise
-        loadable = LoadableFile(file, programs.bundled, error)
+    loadable = LoadableFile(file, *programs.reader_or_bundled(file.format, str(file.path)))
 
     notes, end = file.check(loadable.program)
     is_base = notes.get("aof-base") == "1"

@@ -10,7 +10,7 @@ from pathlib import Path
 from shardwright.app.backup.local_engine import engine_of_program, image_engine, in_chart_pod, local_engine
 from shardwright.app.session import Session
 from shardwright.engines import Version
-from shardwright.engines.snapshot_formats import is_listed, readers_by_product, reads
+from shardwright.engines.snapshot_formats import VALKEY_FORMAT, is_listed, readers_by_product, reads
 from shardwright.errors import ApplyError, PlanError
 
 MISSING = "import-engine-missing"
@@ -72,6 +72,17 @@ class Programs:
         text = f"{what} has {named}, which needs {', or '.join(readers.values())} on this machine"
         raise PlanError(MISSING, "; ".join((text, *others)), hint=self.how_to_get(next(iter(readers))))
 
+    def reader_or_bundled(
+        self, number: int, what: str, source: tuple[str, Version] | None = None
+    ) -> tuple[Path, PlanError | None]:
+        """Like `reader_of`. If none reads a later format of Redis, return the bundled engine to try it, and the error."""
+        try:
+            return self.reader_of(number, what, source=source), None
+        except PlanError as error:
+            if self.bundled is None or number >= VALKEY_FORMAT:
+                raise
+            return self.bundled, error
+
     def _candidates(self) -> Iterator[Path]:
         if self._given is not None:
             yield self._given.absolute()
@@ -95,3 +106,10 @@ class Programs:
             f"install it here; no service has to run. For example:  micromamba create -p ./{product} -c conda-forge "
             f"{product}-server  Then add:  --data server={product}/bin/{product}-server"
         )
+
+
+def tried_in_vain(lacking: PlanError, reason: str) -> PlanError:
+    """Return the error of `Programs.reader_or_bundled`, once the bundled engine has refused the data."""
+    return PlanError(
+        MISSING, f"{lacking.message}. The bundled engine has tried it, and says: {reason}", hint=lacking.hint
+    )

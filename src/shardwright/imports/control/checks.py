@@ -58,15 +58,16 @@ class _Keys:
 
     number: int = 0
     first: list[bytes] = field(default_factory=list)
+    named: int = NAMED
 
     def add(self, key: bytes) -> None:
         self.number += 1
-        if len(self.first) < NAMED:
+        if len(self.first) < self.named:
             self.first.append(key)
 
     def __str__(self) -> str:
         names = ", ".join(map(key_text, self.first))
-        return f"{count(self.number, 'key')} ({names}{', ...' if self.number > NAMED else ''})"
+        return f"{count(self.number, 'key')} ({names}{', ...' if self.number > self.named else ''})"
 
 
 class Checks:
@@ -80,6 +81,7 @@ class Checks:
         keeps: whether the copy leaves existing keys as they are. If not, and unless it is `resumed`, each that is too
             large to compare counts as different.
         names: finds keys that several sources have; None if they can't.
+        named: how many keys `replaced` names.
 
     Attributes:
         keys: how many the sources have.
@@ -97,6 +99,7 @@ class Checks:
         resumed: bool = False,
         keeps: bool = False,
         names: KeyNames | None = None,
+        named: int = NAMED,
     ) -> None:
         self._target, self._resumed, self._names = target, resumed, names
         self._keeps = keeps
@@ -106,7 +109,7 @@ class Checks:
         self._needs = [0.0] * len(target.shards)
         self._obstacles: list[tuple[str, str]] = []
         self._hazards: list[Hazard] = []
-        self._different = _Keys()
+        self._different = _Keys(named=named)
         self._surveys: list[_Survey] = []
         self.keys = self.expired = self.equal = 0
         self.functions: dict[str, bytes] = {}
