@@ -32,6 +32,7 @@ class Preview:
         down: the members that the run would skip.
         memories: what `maxmemory` as a share comes to; empty if it is a size.
         warnings: what the run would announce before its first step.
+        only_rolls: whether its only change is a roll that nobody has asked for. That comes after the proof.
     """
 
     placement: Placement
@@ -45,6 +46,7 @@ class Preview:
     down: frozenset[Seat] = frozenset()
     memories: tuple[HostMemory, ...] = ()
     warnings: tuple[Finding, ...] = ()
+    only_rolls: bool = False
 
     @property
     def changes(self) -> bool:
@@ -62,7 +64,8 @@ class Preview:
                 hosts[stage].add(place.place)
         hosts[DeployStage.FORM].update(hosts_of_steps(self.recovery.steps))
         if self.servers is not None:
-            hosts[DeployStage.FORM].update(hosts_of_steps(self.servers.made.steps))
+            stage = DeployStage.FINISH if self.only_rolls else DeployStage.FORM
+            hosts[stage].update(hosts_of_steps(self.servers.made.steps))
         elif self.error is None:  # the steps are planned once the servers answer
             hosts[DeployStage.FORM].add(EVERY_HOST)
         return {stage: frozenset(names) for stage, names in hosts.items()}

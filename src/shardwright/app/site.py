@@ -205,6 +205,46 @@ class Heals(Protocol):
         """What does that; None until the site is inspected."""
 
 
+@runtime_checkable
+class OffersRoll(Protocol):
+    """A site whose running servers may gain from a restart that `cluster.yml` does not ask for."""
+
+    def optional_roll(self, restarted: Collection[Seat], *, asks_hosts: bool, is_preview: bool) -> OptionalRoll:
+        """That roll, for a run that restarts these servers anyway. Without `asks_hosts`, it uses only the last look."""
+
+
+class OptionalRoll(Protocol):
+    """A rolling restart that nobody has asked for. Only `install` raises `ShardwrightError`."""
+
+    @property
+    def gains(self) -> Sequence[str]:
+        """What it would bring, in words; empty if there is no reason for it."""
+
+    @property
+    def way_out(self) -> str:
+        """How the user can ask for it."""
+
+    @property
+    def warnings(self) -> Sequence[Finding]:
+        """Why patches can't be had."""
+
+    @property
+    def has_other_changes(self) -> bool:
+        """Whether the site still differs from `cluster.yml`, as of the last look."""
+
+    def expected_supervisor(self) -> Supervisor:
+        """What tells now which servers will restart after `install`."""
+
+    def obtain(self) -> None:
+        """Make sure that the patches can be had, and install nothing. Those that can't move from `gains` to `warnings`."""
+
+    def forecast(self, places: Sequence[PlaceForecast]) -> tuple[PlaceForecast, ...]:
+        """These places, which have no other changes, with those of `install`."""
+
+    def install(self) -> Supervisor:
+        """Install the patches. Returns what restarts the servers."""
+
+
 class Healing(Protocol):
     """Makes the members of dead or drained machines again elsewhere. Each method may raise `ShardwrightError`."""
 

@@ -65,6 +65,14 @@ data:
     rpms: [{rpms}]
 ...
 """
+ADVISORY = """\
+<update from="tests" status="final" type="security" version="1">
+  <id>SA-{version}-{release}</id><title>For tests</title><issued date="2000-01-01 00:00:00"/>
+  <pkglist><collection>
+    <package name="{name}" epoch="0" version="{version}" release="{release}" arch="{arch}"/>
+  </collection></pkglist>
+</update>
+"""
 
 
 def install_rpm_tools() -> None:
@@ -138,8 +146,8 @@ class RpmRepository:
             run("rpmsign", "--addsign", *places, *signer, built, env=environ)
         return built
 
-    def publish(self) -> None:
-        """Write and sign the lists of the packages and module streams."""
+    def publish(self, security_updates: Sequence[Path] = ()) -> None:
+        """Write and sign the lists of the packages and module streams, and an advisory for each of these files."""
         run("createrepo_c", self.directory)
         streams = [
             STREAM.format(name=name, stream=stream, arch=ARCH, rpms=", ".join(rpms))
@@ -149,6 +157,10 @@ class RpmRepository:
             if streams:
                 Path(work, "modules.yaml").write_text("".join(streams))
                 run("modifyrepo_c", "--mdtype=modules", Path(work, "modules.yaml"), self.directory / "repodata")
+            if security_updates:
+                advisories = Path(work, "updateinfo.xml")
+                advisories.write_text(f"<updates>{''.join(map(_advisory, security_updates))}</updates>")
+                run("modifyrepo_c", "--mdtype=updateinfo", advisories, self.directory / "repodata")
             index = self.directory / "repodata/repomd.xml"
             run("gpg", "--batch", "--yes", "--armor", "--detach-sign", index, env=environ)
 
@@ -163,6 +175,11 @@ class RpmRepository:
                 yield environ
             finally:
                 run("gpgconf", "--kill", "all", env=environ)
+
+
+def _advisory(rpm: Path) -> str:
+    name, version, release = rpm.name.removesuffix(f".{ARCH}.rpm").rsplit("-", 2)
+    return ADVISORY.format(name=name, version=version, release=release, arch=ARCH)
 
 
 def add_repository(host: LabHost, name: str, url: str) -> None:

@@ -19,7 +19,7 @@ def test_a_whole_deploy_with_nothing_else_to_do_rolls():
 @pytest.mark.parametrize(
     ("facts", "why"),
     [
-        (RunFacts(restores=True), "restores a backup"),
+        (RunFacts(restores=True), "is a restore"),
         (RunFacts(is_partial=True), "not a whole deploy"),
         (RunFacts(has_plan_file=True), "a saved plan"),
         (RunFacts(may_restart=False), "may not restart"),

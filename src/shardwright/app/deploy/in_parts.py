@@ -127,6 +127,7 @@ class LastPart(Deploy):
         site.prove_firewalls(unproved)
         with offering_to_skip(self.session):
             self.converge()
+        self.roll_if_due()
         if self.session.proof is not None and self.session.proof.report.healthy:
             site.mark_data()
         self.ask_for_postponed()

@@ -18,6 +18,7 @@ from shardwright.app.data_safety.restore_hints import hints_of
 from shardwright.app.data_safety.saved_data import save_moved_data
 from shardwright.app.deploy import server_plan
 from shardwright.app.deploy.idle_imports import importing_when_idle
+from shardwright.app.deploy.optional_roll import preview_roll, roll_if_due
 from shardwright.app.down_members import (
     give_up_silent_hosts,
     give_up_unreached_hosts,
@@ -128,6 +129,7 @@ class Deploy:
         with self._offering_to_skip_unrepaired():
             self.converge()
         self.restore_spread()
+        self.roll_if_due()
         self.finish()
         self.ask_for_postponed()
 
@@ -201,6 +203,8 @@ class Deploy:
         elif self.recovery.plan.refusal is None:
             steps, refusal = self.recovery.preview(refusal, rescues=self.rescues)
             preview = replace(preview, recovery=steps, has_data=bool(self.recoveries))
+        if refusal is None and not self.only_servers:
+            preview = preview_roll(session, preview)
         if refusal is not None:
             with suppress(ShardwrightError):  # the refusal says more
                 refusal = offer_to_skip(session, refusal)
@@ -439,6 +443,10 @@ class Deploy:
             return
         if session.proof is not None and session.proof.report.healthy and not session.down:
             healing.restore_spread(self.converge)
+
+    def roll_if_due(self) -> None:
+        """Restart the servers for a security patch or a safeguard, if the run has proved them and changed nothing."""
+        roll_if_due(self.session, lambda context: self.deploy_servers(context, self.session.findings()))
 
     def finish(self) -> None:
         """Do what had to wait for the proof, such as deleting emptied pods. Nothing is done without one."""

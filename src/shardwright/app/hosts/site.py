@@ -27,13 +27,14 @@ from shardwright.app.hosts.hosts_over_ssh import open_connections, through_hosts
 from shardwright.app.hosts.left_out_sentinels import refuse_missing_sentinels
 from shardwright.app.hosts.member_identity import identified_on_hosts
 from shardwright.app.hosts.memory_share import measured_on_hosts
+from shardwright.app.hosts.optional_roll import host_roll
 from shardwright.app.hosts.pending_settings import PendingSettings
 from shardwright.app.hosts.run_hosts import RunHosts
 from shardwright.app.hosts.unknown_ca import unknown_ca
 from shardwright.app.job import Job
 from shardwright.app.session import NewSession
 from shardwright.app.shared_ca import shared_ca_hazards
-from shardwright.app.site import KeepsDisks, KeepsLook, StartsServers, SwitchesBus
+from shardwright.app.site import KeepsDisks, KeepsLook, OffersRoll, OptionalRoll, StartsServers, SwitchesBus
 from shardwright.errors import ObservationError, ShardwrightError, merged
 from shardwright.model.consent import missing_consent
 from shardwright.model.deploy_stage import DeployStage
@@ -165,7 +166,7 @@ def open_hosts(
         yield HostSite(environment, front_end, connections, new_session, lock=lock)
 
 
-class HostSite(RunHosts, KeepsDisks, KeepsLook, StartsServers, SwitchesBus):
+class HostSite(RunHosts, KeepsDisks, KeepsLook, OffersRoll, StartsServers, SwitchesBus):
     """See `Site`.
 
     Attributes:
@@ -626,6 +627,10 @@ class HostSite(RunHosts, KeepsDisks, KeepsLook, StartsServers, SwitchesBus):
         if targets := [host for host in sources if host.name in names]:
             with reporting(self.session.progress, FIREWALL_PROOF, count(len(targets), "host")):
                 prove_firewall(self._shell, self.access.blueprints, sources, targets, self._firewall_not_probed)
+
+    def optional_roll(self, restarted: Collection[Seat], *, asks_hosts: bool, is_preview: bool) -> OptionalRoll:
+        """See `OffersRoll.optional_roll`."""
+        return host_roll(self, restarted, asks_hosts=asks_hosts, is_preview=is_preview)
 
     def finish(self, proof: RunResult) -> None:
         """See `Site.finish`."""

@@ -49,7 +49,7 @@ def obstacle(facts: RunFacts) -> str:
     if facts.failure:
         return facts.failure
     if facts.restores:
-        return "this run restores a backup"
+        return "this run is a restore"
     if facts.is_partial:
         return "this run is not a whole deploy to all members"
     if facts.has_plan_file:

@@ -157,7 +157,9 @@ def engine_install(spec: ClusterSpec, bundle: BundleFacts | None = None, *, watc
         raise SpecError([Problem("engine-without-tls", "engine", found, "an engine with TLS", hint)])
     target = f"{spec.paths.prefix}/{bundle.name}-{bundle.version}-{(bundle.content or bundle.sha256)[:8]}"
     current = f"{spec.paths.prefix}/{spec.name}/current"
-    source = BundleSource(bundle.archive, bundle.sha256, target, current, bundle.install_script, bundle.version)
+    source = BundleSource(
+        bundle.archive, bundle.sha256, target, current, bundle.install_script, bundle.version, spec.runs_bundled_engine
+    )
     server = f"{current}/{bundle.server}"
     return EngineInstall(engine.product, spec.engine.version, source, server, _exporter(spec), notify=bundle.notify)
 

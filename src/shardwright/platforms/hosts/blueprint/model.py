@@ -35,7 +35,7 @@ class BundleSource:
     """The engine comes from an archive on the control machine.
 
     `target` is the directory on the host to unpack it in; `current` is the symbolic link to that directory.
-    `version` is that of its server.
+    `version` is that of its server. `is_default`: it comes with shardwright, and `cluster.yml` names no archive.
     """
 
     archive: str
@@ -44,6 +44,7 @@ class BundleSource:
     current: str
     install_script: str
     version: str = ""
+    is_default: bool = False
 
 
 @dataclass(frozen=True, slots=True)

@@ -16,7 +16,7 @@ from collections.abc import Collection, Iterator
 from dataclasses import dataclass, field, replace
 from enum import StrEnum
 
-from shardwright.engines import VersionRange, engine_of, identify_binary
+from shardwright.engines import Version, VersionRange, engine_of, identify_binary
 from shardwright.errors import ObservationError
 from shardwright.platforms.guard_header import NEWER
 from shardwright.platforms.hosts.blueprint.model import (
@@ -148,7 +148,7 @@ def changes(
         warnings.append((NEWER, newer.warning))
     diskless = awaiting_disk(blueprint, state, given_up)
     found = [
-        *_engine(blueprint, state),
+        *engine_changes(blueprint, state),
         *_tools(blueprint, state),
         *_mounts(blueprint, state),
         *_ownership(blueprint, state, diskless),
@@ -199,11 +199,27 @@ def packages_for(source: PackageSource, state: HostState) -> tuple[str, ...]:
 
 def packages_to_install(blueprint: Blueprint, state: HostState) -> tuple[str, ...]:
     """The engine's packages, if a deploy would install them from the host's own repositories; else empty."""
-    actions = (change.action for change in _engine(blueprint, state))
+    actions = (change.action for change in engine_changes(blueprint, state))
     return next((action.packages for action in actions if type(action) is InstallPackages), ())
 
 
-def _engine(blueprint: Blueprint, state: HostState) -> Iterator[Change]:
+def keeps_bundle(blueprint: Blueprint, state: HostState) -> bool:
+    """Whether the host keeps its bundle until an optional roll: ours is only a patch of it that nobody has asked for."""
+    engine, source = blueprint.engine, blueprint.engine.source
+    if not isinstance(source, BundleSource) or not source.is_default or VersionRange.parse(engine.versions).is_exact:
+        return False
+    installed, ours = state.installed_version(engine.product), Version.parse(source.version)
+    if installed is None or state.bundle_current in (None, *_names(source.target)):
+        return False
+    return engine_fits(blueprint, state) and installed.series == ours.series and installed <= ours
+
+
+def _has_bundle(blueprint: Blueprint, source: BundleSource, state: HostState) -> bool:
+    return state.bundle_current in _names(source.target) or keeps_bundle(blueprint, state)
+
+
+def engine_changes(blueprint: Blueprint, state: HostState) -> Iterator[Change]:
+    """The changes that give the host its engine."""
     engine = blueprint.engine
     if state.policy_leftover:
         yield Change(Stage.ENGINE, "remove the policy-rc.d that an interrupted run left", RemovePolicy())
@@ -226,8 +242,8 @@ def _engine(blueprint: Blueprint, state: HostState) -> Iterator[Change]:
             planned = (state.coming, state.offers.stream)
             yield Change(Stage.ENGINE, text, InstallPackages(wanted, engine.source.suite, planned=planned))
     elif isinstance(engine.source, BundleSource):
-        is_current = state.bundle_current in _names(engine.source.target)
-        if not is_current or not engine_fits(blueprint, state):
+        has_bundle = _has_bundle(blueprint, engine.source, state)
+        if not has_bundle or not engine_fits(blueprint, state):
             yield Change(Stage.ENGINE, f"install the bundle {engine.source.target}", InstallBundle())
 
 
@@ -438,7 +454,7 @@ def binary_changed(instance: Instance, blueprint: Blueprint, state: HostState) -
 
 def awaits_program(blueprint: Blueprint, state: HostState) -> tuple[str, ...]:
     """Names of running servers that a deploy restarts because their program is new, or is about to be installed."""
-    new = any(isinstance(change.action, InstallBundle | InstallPackages) for change in _engine(blueprint, state))
+    new = any(isinstance(change.action, InstallBundle | InstallPackages) for change in engine_changes(blueprint, state))
     running = (i for i in blueprint.servers if is_running(i, state, blueprint.manager))
     return tuple(i.name for i in running if new or binary_changed(i, blueprint, state))
 
@@ -446,7 +462,7 @@ def awaits_program(blueprint: Blueprint, state: HostState) -> tuple[str, ...]:
 def with_coming_program(blueprint: Blueprint, state: HostState) -> HostState:
     """The state as `binary_changed` would see it once the engine is installed."""
     source = blueprint.engine.source
-    if isinstance(source, BundleSource) and state.bundle_current not in _names(source.target):
+    if isinstance(source, BundleSource) and not _has_bundle(blueprint, source, state):
         # After an upgrade that has restarted nothing, the servers still run the bundle that comes back.
         running = [process.binary for process in state.processes if process.binary.startswith(f"{source.target}/")]
         return replace(state, engine="", server=running[0] if running else source.target)

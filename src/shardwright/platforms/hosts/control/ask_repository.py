@@ -30,8 +30,12 @@ ASK_SECONDS = 1800
 SHOWN_VERSIONS = 12
 
 
-def ask_repository(shell: Shell, host: HostSpec, blueprint: Blueprint, state: HostState) -> HostState:
+def ask_repository(
+    shell: Shell, host: HostSpec, blueprint: Blueprint, state: HostState, *, index_seconds: int = 120
+) -> HostState:
     """The state with the repository's offer, or with the reason why there is none.
+
+    `index_seconds` limits the download of the key, and that of the index.
 
     Raises:
         ObservationError: the host can't be reached.
@@ -46,7 +50,9 @@ def ask_repository(shell: Shell, host: HostSpec, blueprint: Blueprint, state: Ho
         return state
     try:
         _require_support(source.repository, state)
-        return _Inquiry(shell, host, blueprint, state, channel_for(source.repository, state)).answer(source)
+        return _Inquiry(shell, host, blueprint, state, channel_for(source.repository, state), index_seconds).answer(
+            source
+        )
     except PlanError as error:
         return replace(state, repository=RepositoryOffer(refusal=(error.code, error.message, error.hint)))
 
@@ -84,6 +90,7 @@ class _Inquiry:
     blueprint: Blueprint
     state: HostState
     channel: Channel
+    index_seconds: int
 
     def answer(self, source: PackageSource) -> HostState:
         packages, keys = packages_for(source, self.state), self._keys()
@@ -135,7 +142,8 @@ class _Inquiry:
         """Call a function of `repository.sh`, and return the fields of its lines of one kind."""
         call = shlex.join((function, *arguments))
         library = "".join(map(script_text, ("services.sh", "dnf.sh", *repository_scripts(self.state.family))))
-        script = f"{library}\n({call}) </dev/null && echo end"
+        limit = "" if function == "repository_try" else f"fetch_seconds={self.index_seconds}"
+        script = f"{library}\n{limit}\n({call}) </dev/null && echo end"
         output = self.shell.read(self.host, script, seconds=ASK_SECONDS)
         if "end" not in output.lines:
             failure = explain_failure(" ".join(output.errors), None)

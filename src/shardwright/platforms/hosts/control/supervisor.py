@@ -6,6 +6,7 @@ It needs the state of each host. It takes that from the run, or reads it itself 
 from __future__ import annotations
 
 from collections.abc import Callable, Collection, Mapping, Sequence
+from dataclasses import replace
 from functools import cache
 from typing import NamedTuple
 
@@ -48,17 +49,21 @@ Looks = Callable[[], tuple[ObservedHost, ...]]
 class HostsSupervisor:
     """`ports.Supervisor` for the hosts of an environment."""
 
-    def __init__(self, shell: Shell, looks: Looks, *, takes_over: bool = False) -> None:
+    def __init__(
+        self, shell: Shell, looks: Looks, *, takes_over: bool = False, reasons: Mapping[Seat, str] | None = None
+    ) -> None:
         """Use the states that `looks` returns.
 
         Args:
             shell: runs the restarts.
             looks: called each time that the states are needed.
             takes_over: whether the run writes files, and so can take over old servers. If not, it ignores them.
+            reasons: why servers shall restart although their hosts don't call for it.
         """
         self._shell = shell
         self._looks = looks
         self._takes_over = takes_over
+        self._reasons = reasons or {}
 
     def started(self) -> Mapping[Seat, StartState]:
         """See `ports.Supervisor.started`.
@@ -67,6 +72,9 @@ class HostsSupervisor:
             ObservationError: ``look-failed``; names every host that could not be inspected.
         """
         starts = {e: s for look in self._looks() for e, s in restarts.start_states(look.blueprint, look.state).items()}
+        starts |= {
+            seat: replace(starts[seat], reason=reason) for seat, reason in self._reasons.items() if seat in starts
+        }
         return {seat: start for seat, start in starts.items() if self._takes_over or not start.old_runner}
 
     def restart(self, nodes: Collection[Seat]) -> Mapping[Seat, str]:

@@ -1,7 +1,9 @@
-# shellcheck shell=sh disable=SC2154
+# shellcheck shell=sh disable=SC2034,SC2154
 # Gets the engine's packages from `engine.repository`. repository_apt.sh or repository_dnf.sh comes after this text.
 # Only `repository_install` changes the host. All else happens in a temporary directory, $place.
 # <source> is the URL, for apt with suite and component. <key> is the checked key, as base64.
+
+fetch_seconds=120 # for one download
 
 enter_place() {
   place=$(mktemp -d /var/tmp/shardwright-repository.XXXXXX) || exit 1

@@ -4,7 +4,7 @@
 quoted() { printf '%s\n' "$said" | grep -E '^(E|W):|Depends:|Breaks:|Conflicts:|^Remv ' | tail -n 4 | tr -s '\n ' ' '; }
 
 download() { # <URL> <file>
-  said=$(timeout 120 /usr/lib/apt/apt-helper -o Acquire::http::Timeout=20 download-file "$1" "$2" 2>&1) && return 0
+  said=$(timeout "$fetch_seconds" /usr/lib/apt/apt-helper -o Acquire::http::Timeout=20 download-file "$1" "$2" 2>&1) && return 0
   said=$(printf '%s\n' "$said" | grep '^E:' | head -n 1)
   return 1
 }
@@ -25,7 +25,7 @@ open_repository() { # <source> <key>: reads the index and checks its signature
       "Dir::Etc::preferences \"$place/nothing\";" "Dir::Etc::preferencesparts \"$place/empty\";"
   } >repository.conf
   # On the command line, because the host's settings must not switch the check off.
-  said=$(timeout 120 apt-get -q -c "$place/repository.conf" -o Acquire::AllowInsecureRepositories=false \
+  said=$(timeout "$fetch_seconds" apt-get -q -c "$place/repository.conf" -o Acquire::AllowInsecureRepositories=false \
     -o Acquire::AllowWeakRepositories=false update 2>&1) && return 0
   case $said in
     *'GPG error'* | *'signature verification failed'*) unsigned "$1" "$(quoted)" ;;

@@ -9,12 +9,12 @@ download() { # <URL> <file>
   said=$(
     proxy=$(sed -n 's/^proxy *= *//p' /etc/dnf/dnf.conf 2>/dev/null | tail -n 1)
     case $proxy in *://*) export http_proxy="$proxy" https_proxy="$proxy" ;; esac
-    curl -fsSLg --connect-timeout 20 --max-time 120 -o "$2" "$1" 2>&1
+    curl -fsSLg --connect-timeout 20 --max-time "$fetch_seconds" -o "$2" "$1" 2>&1
   )
 }
 
 query() { # <argument>...: asks only this repository
-  timeout 120 dnf -q --noplugins --setopt=reposdir="$place/repos" --setopt=cachedir="$place/cache" --setopt=logdir="$place" \
+  timeout "$fetch_seconds" dnf -q --noplugins --setopt=reposdir="$place/repos" --setopt=cachedir="$place/cache" --setopt=logdir="$place" \
     --setopt=persistdir="$place/state" --disableexcludes=all --repo=shardwright repoquery --arch="$(uname -m),noarch" "$@" \
     2>"$place/errors" && return 0
   said=$(cat "$place/errors")
