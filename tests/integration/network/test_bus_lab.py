@@ -7,7 +7,21 @@ from pathlib import Path
 
 import pytest
 import redis
-from tests.integration.network.test_firewall_lab import BUS, CLIENT, INSTALL, UFW, Walled, every, reached, traces
+from tests.integration.network.walled import (
+    BUS,
+    CLIENT,
+    INSTALL,
+    PASSWORD,
+    TABLE,
+    TRUSTED,
+    UFW,
+    Walled,
+    connect_from_second_interface,
+    every,
+    reached,
+    second_address,
+    traces,
+)
 from tests.kit.lab import Lab, LabHost
 from tests.kit.lab.common import LabError, run
 from tests.kit.lab.nat import GATEWAY, PRIVATE, Router
@@ -18,9 +32,6 @@ from tests.released.record import check_out
 
 pytestmark = [pytest.mark.lab, pytest.mark.timeout(900)]
 
-PASSWORD = {"password": {"env": "SHARDWRIGHT_PASSWORD"}}
-TRUSTED = PASSWORD | {"trusted_network": True}
-TABLE = "inet shardwright-trial"
 BROKEN_NFT = """\
 cat >/usr/local/sbin/nft <<'END'
 #!/bin/sh
@@ -54,20 +65,6 @@ def start_stock_server(host: LabHost) -> redis.Redis:
     host.exec(f"systemd-run --unit=stock-server {server}")
     wait_for(lambda: reached(host, [host], CLIENT), limit=60)
     return redis.Redis(host.address, CLIENT)
-
-
-def second_address(host: LabHost) -> str:
-    network, _, last = host.address.rpartition(".")
-    return f"{network}.{int(last) + 100}"
-
-
-def connect_from_second_interface(host: LabHost, others: list[LabHost]) -> None:
-    source = second_address(host)
-    host.exec(
-        f"ip link add eth1 type veth peer name eth2 && ip address add {source}/32 dev eth1 && ip link set eth1 up"
-    )
-    for other in others:
-        host.exec(f"ip route add {other.address}/32 dev eth0 src {source}")
 
 
 @pytest.mark.covers("the filter of the cluster bus")

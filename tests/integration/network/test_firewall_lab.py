@@ -2,81 +2,39 @@
 
 from __future__ import annotations
 
-import json
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 import pytest
 import redis
+from tests.integration.network.walled import (
+    BUS,
+    CLIENT,
+    INSTALL,
+    UFW,
+    Walled,
+    every,
+    reached,
+    rows,
+    traces,
+)
 from tests.kit.lab import Lab, LabHost
-from tests.kit.projects.ansible_runs import Played
-from tests.kit.projects.environments import CANARY, ROOT, Result
+from tests.kit.projects.environments import CANARY, ROOT
 from tests.kit.waiting import wait_for
 
 pytestmark = [pytest.mark.long, pytest.mark.lab, pytest.mark.timeout(1800)]
 
-INSTALL = "apt-get update -q && DEBIAN_FRONTEND=noninteractive apt-get install -qy --no-install-recommends"
 FIREWALLD = (
     "systemctl mask user@.service && "  # firewalld brings pam_systemd, and a lab host waits 2 minutes for this unit to stop
     f"{INSTALL} firewalld && systemctl start dbus firewalld && firewall-cmd --permanent --add-port=8080/tcp"
 )
-UFW = f"{INSTALL} ufw && ufw logging off && ufw allow 22/tcp && ufw --force enable"
 THEIR_RULES = {
     "h1": "firewall-cmd --list-all-zones; firewall-cmd --permanent --list-all-zones",
     "h2": "ufw status verbose",
 }
-OUR_TRACES = "nft list tables | grep shardwright; find /etc -path '*shardwright*firewall*' -o -name nftables.service.d"
-CLIENT, BUS = 6379, 16379
 LOCK_OUT = ("--data", "allow=locks-out-clients")
 EXPORTER = {"users": {"metrics": {"role": "exporter", "password": {"env": "NEXT_PASSWORD"}}}}
 EXPORTER |= {"exporter": {"listen": "host"}}
-
-
-class Walled(Played):
-    """A deployment on lab hosts, whose file is given as fields."""
-
-    def __init__(self, directory: Path, hosts: list[LabHost], **fields: object) -> None:
-        super().__init__(directory, "")
-        self.machine = hosts[0].machine.network.gateway
-        self.fields = {
-            "name": "trial",
-            "engine": "redis",
-            "replicas": 0,
-            "ssh": {"user": "deploy", "key": str(hosts[0].ssh_key), "known_hosts": str(hosts[0].known_hosts)},
-            "hosts": rows(hosts),
-            "security": {"password": {"env": "SHARDWRIGHT_PASSWORD"}},
-            "firewall": {"clients": [self.machine]},
-        }
-        self.change(**fields)
-
-    def change(self, **fields: object) -> None:
-        """None takes a field out."""
-        self.fields = {name: value for name, value in (self.fields | fields).items() if value is not None}
-        self.write(json.dumps(self.fields, indent=1))
-
-    def admit(self, *sources: str) -> None:
-        self.change(firewall={"clients": [self.machine, *sources]})
-
-    def deploy(self, *options: str) -> Result:
-        result = self.run("cluster", *options, timeout=900)
-        assert result.code == 0, result
-        assert "proved: " in result.out
-        return result
-
-    def refuses(self, code: str, *options: str) -> str:
-        result = self.run("cluster", *options, timeout=900)
-        assert result.code != 0, result
-        assert code in result.err, result
-        return " ".join(result.err.split())
-
-    def drift(self) -> set[tuple[str, str]]:
-        result = self.shardwright("drift", ".", "--hosts", "--json")
-        assert result.code in (0, 1), result
-        return {(row["subject"], row["name"]) for row in json.loads(result.out)["drift"]}
-
-
-def rows(hosts: list[LabHost]) -> list[dict[str, object]]:
-    return [{"name": host.name, "address": host.address} for host in hosts]
 
 
 def prepared(lab: Lab) -> list[LabHost]:
@@ -87,21 +45,6 @@ def prepared(lab: Lab) -> list[LabHost]:
     return hosts
 
 
-def reached(source: LabHost, targets: list[LabHost], *ports: int) -> set[tuple[str, int]]:
-    """The hosts and ports that accept a connection from `source`."""
-    tries = (
-        f"(timeout 4 bash -c ': <>/dev/tcp/{host.address}/{port}' && echo {host.name} {port}) &"
-        for host in targets
-        for port in ports
-    )
-    lines = source.exec(f"{' '.join(tries)} wait").stdout.splitlines()
-    return {(name, int(port)) for name, port in map(str.split, lines)}
-
-
-def every(hosts: list[LabHost], *ports: int) -> set[tuple[str, int]]:
-    return {(host.name, port) for host in hosts for port in ports}
-
-
 def only_members_get_in(members: list[LabHost], stranger: LabHost, *ports: int) -> None:
     for member in members:
         assert reached(member, members, *ports) == every(members, *ports)
@@ -110,10 +53,6 @@ def only_members_get_in(members: list[LabHost], stranger: LabHost, *ports: int) 
 
 def their_rules(hosts: list[LabHost]) -> list[str]:
     return [host.exec(THEIR_RULES[host.name]).stdout for host in hosts[:2]]
-
-
-def traces(hosts: list[LabHost]) -> str:
-    return "".join(host.exec(OUR_TRACES).stdout for host in hosts)
 
 
 def stay_connected(source: LabHost, target: LabHost, port: int) -> None:
