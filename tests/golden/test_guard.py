@@ -83,6 +83,7 @@ SCRIPTS = {
     "module trial": lambda: render(
         "sh/try_modules.sh.j2", {"server": "s", "lines": ["l"], "named": [("/m.so", ["m"])]}
     ),
+    "policy trial": lambda: render("kubernetes/try-policy.sh.j2", {}),
     "survey": lambda: disk_command(DiskVerb.LOOK, "/data", "valkey-server")[2],
 }
 

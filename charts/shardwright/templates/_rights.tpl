@@ -7,7 +7,7 @@ the StatefulSets and pods that read a volume have random names, and the values d
 {{- $names := dict "poddisruptionbudgets" (list $cluster) -}}
 {{- $_ := set $names "secrets" (list $cluster (print $cluster ".servers") (print $cluster "-sidecars") (print $cluster "-tls") (print $cluster ".password-history")) -}}
 {{- $_ = set $names "configmaps" (list $cluster (print $cluster "-status") (print $cluster ".key-counts")) -}}
-{{- $_ = set $names "networkpolicies" (list $cluster (print $cluster "-egress")) -}}
+{{- $_ = set $names "networkpolicies" (list $cluster (print $cluster "-egress") (print $cluster ".trial")) -}}
 {{- $_ = set $names "leases" (list (print $cluster "-deploy") (print $cluster "-reconciler")) -}}
 {{- if has .Values.cluster.mode (list "sentinel" "standalone") -}}
   {{- $pods := list -}}

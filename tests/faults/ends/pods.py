@@ -12,6 +12,7 @@ from tests.faults.ends.site import Site
 from tests.faults.power.project import FIRST_PORT, SENTINEL_PORT
 from tests.kit.lab import LabError
 from tests.kit.pods.deployment import import_engine, pods_of
+from tests.kit.projects.environments import ROOT
 
 
 class InPods(Site):
@@ -43,6 +44,8 @@ class InPods(Site):
         section = {"image": self.image, "imagePullPolicy": "Never", "storage": {"size": "1Gi"}}
         section |= {"kubeconfig": "deployer.kubeconfig", "namespace": self.pods.space}
         spec = super().spec() | {"platform": "kubernetes", "kubernetes": section}
+        if self.source == ROOT / "src":  # the lab enforces no NetworkPolicy; earlier releases don't ask
+            spec["security"]["trusted_network"] = True
         if self.replicas > 2:
             spec["spread"] = "none"
         return spec

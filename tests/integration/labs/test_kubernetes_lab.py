@@ -25,7 +25,7 @@ SPEC = """\
 name: cache
 platform: kubernetes
 engine: bundled
-security: {{open: true}}
+security: {{open: true, trusted_network: true}}
 kubernetes:
   namespace: bundled
   kubeconfig: {kubeconfig}

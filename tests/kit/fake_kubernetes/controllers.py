@@ -8,14 +8,17 @@ import re
 from base64 import b64decode
 from collections.abc import Sequence
 from dataclasses import dataclass, field
+from datetime import datetime
 
 from tests.kit.fake_cluster.server import FakeServer
 from tests.kit.fake_kubernetes.api import EPOCH, NAMESPACE, FakeApi
 from tests.kit.fake_kubernetes.servers import SENTINEL_POD, ClusterServers, SentinelServers
+from tests.kit.pods.network_policies import Pod, connects
 
 TICK, NOTICE = 0.5, 30.0
 HOST, SHARD = "kubernetes.io/hostname", "shardwright/shard"
 REQUIRED = "requiredDuringSchedulingIgnoredDuringExecution"
+POLICY_TRIAL = "shardwright/policy-trial"
 CLAIM = "PersistentVolumeClaim"
 CONFIG, SECRET, TLS = "/etc/shardwright", "/etc/shardwright-secret", "/etc/shardwright-tls"
 ENGINES = {
@@ -52,6 +55,8 @@ class FakeKubernetes:
         crashing: the pods whose servers end at each start.
         crashing_sidecars: the pods whose sidecars do that.
         only_limit: the only limit on memory that a new pod may have, as under a LimitRange; empty for any.
+        policy_delay: the seconds after which the network enforces a new NetworkPolicy; infinite for never.
+        are_pods_cut_off: whether something else than a NetworkPolicy drops all packets between pods.
         sandboxes: by the name of the pod.
     """
 
@@ -62,6 +67,8 @@ class FakeKubernetes:
         self.crashing: set[str] = set()
         self.crashing_sidecars: set[str] = set()
         self.only_limit = ""
+        self.policy_delay = 0.0
+        self.are_pods_cut_off = False
         self.sandboxes: dict[str, Sandbox] = {}
         self._volumes: dict[str, str] = {}
         for name in ("n1", "n2", "n3", "n4", "n5"):
@@ -301,6 +308,8 @@ class FakeKubernetes:
         container = server_of(pod)
         if container["image"] not in ENGINES:
             return _status({"waiting": {"reason": "InvalidImageName", "message": "there is no such image"}})
+        if POLICY_TRIAL in pod["metadata"]["labels"]:
+            return _status(self._try_policy(pod))
         if "shardwright/module-trial" in pod["metadata"]["labels"]:
             return _status({"terminated": {"message": f"started: {_version_line(container['image'])}"}})
         if SHARD not in pod["metadata"]["labels"]:
@@ -332,6 +341,27 @@ class FakeKubernetes:
             sandbox.started = self.api.now
             self.servers.start(server)
         return _status({"running": {"startedAt": sandbox.started}}, started=server.running, ready=_serves(server))
+
+    def _try_policy(self, pod: dict) -> dict:
+        """The state of a container that runs `templates/kubernetes/try-policy.sh.j2`."""
+        role, control, bus, *arguments = server_of(pod)["command"][4:]
+        if role == "listen":
+            return {"running": {}}
+        if "terminated" in (state := pod["status"].get("containerStatuses", [{}])[0].get("state", {})):
+            return state
+        labels = [one["metadata"]["labels"] for one in self.api.objects["Pod"].values()]
+        listeners = [Pod(NAMESPACE, one) for one in labels if one.get(POLICY_TRIAL) == "listen"]
+        policies = [one for one in self.api.objects["NetworkPolicy"].values() if self._age(one) >= self.policy_delay]
+        prober = Pod(NAMESPACE, pod["metadata"]["labels"])
+        if self.are_pods_cut_off or not listeners or not connects(policies, prober, listeners[0], int(control)):
+            result = "unreached"
+        else:
+            result = "open" if connects(policies, prober, listeners[0], int(bus)) else "closed"
+        has_ended = result == "closed" or self._age(pod) >= int(arguments[1])
+        return {"terminated": {"message": result}} if has_ended else {"running": {}}
+
+    def _age(self, found: dict) -> float:
+        return EPOCH + self.clock.now() - datetime.fromisoformat(found["metadata"]["creationTimestamp"]).timestamp()
 
     def _run_sentinel(self, name: str, files: dict[str, str]) -> dict:
         sentinel, sandbox = self.servers.processes_of(name)["sentinel"], self.sandboxes[name]

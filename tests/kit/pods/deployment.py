@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import json
 import os
+import re
 import signal
 import subprocess
 from collections.abc import Iterator, Mapping, Sequence
@@ -35,6 +36,8 @@ settings: {cluster-node-timeout: "5000"}
 persistence: {aof: false, save: ["3600 1"]}
 security: {password: {env: SHARDWRIGHT_PASSWORD}}
 """
+TRUSTED = ", trusted_network: true"
+"""The lab enforces no NetworkPolicy, so a new cluster needs this in its section `security`."""
 BY_HAND = """
 set -e
 $kubectl apply --filename=by_hand.yaml
@@ -61,13 +64,20 @@ class Pods:
         self.directory, self.lab, self.image, self.space = directory, lab, image, space
         self.write()
 
-    def write(self, *changes: tuple[str, str]) -> None:
-        """Write `cluster.yml`. Each pair in `changes` is a text in it and its replacement."""
+    def write(self, *changes: tuple[str, str], trusted: bool = True) -> None:
+        """Write `cluster.yml`. Each pair in `changes` is a text in it and its replacement. See also `TRUSTED`."""
         text = SPEC.replace("IMAGE", self.image).replace("SPACE", self.space)
         for old, new in changes:
             assert old in text
             text = text.replace(old, new)
+        if trusted and not re.search(r"^mode: (sentinel|standalone)", text, re.MULTILINE):
+            text = re.sub(r"^(security: \{.*)\}$", rf"\1{TRUSTED}}}", text, flags=re.MULTILINE)
         (self.directory / "cluster.yml").write_text(text)
+
+    def drop_trust(self) -> None:
+        """Take `TRUSTED` out of `cluster.yml`. Earlier releases don't know that field."""
+        file = self.directory / "cluster.yml"
+        file.write_text(file.read_text().replace(TRUSTED, ""))
 
     def start(self, *words: str) -> subprocess.Popen[str]:
         """Start a shardwright command for this environment."""
@@ -76,7 +86,9 @@ class Pods:
     def start_program(self, program: Sequence[str], *words: str) -> subprocess.Popen[str]:
         """Start another program that takes the same arguments as shardwright."""
         is_earlier_release = any(word.startswith("PYTHONPATH=") and word != f"PYTHONPATH={ROOT}" for word in program)
-        if is_earlier_release:  # up to 0.5.0, they list Secrets
+        if is_earlier_release:
+            self.drop_trust()
+            # Up to 0.5.0, they list Secrets.
             rule = {"apiGroups": [""], "resources": ["secrets"], "verbs": ["list"]}
             patch = json.dumps([{"op": "add", "path": "/rules/-", "value": rule}])
             self.kubectl("patch", "role", "shardwright", "--type=json", f"--patch={patch}")

@@ -93,6 +93,8 @@ class Release:
 
     def start_with_values(self, verb: str, *words: str, **more: object) -> subprocess.Popen[str]:
         """Start `helm install` or `helm upgrade`. `more` are values beside `cluster`."""
+        if not any("trusted_network" in file.read_text() for file in Path(self.chart).glob("*.json")):
+            self.pods.drop_trust()
         file = self.pods.directory / "values.yaml"
         file.write_text(values_of(self.pods.directory / "cluster.yml", self.tool_image, **more))
         self.has_cluster_role |= bool(more.get("clusterRole"))

@@ -18,7 +18,11 @@ from shardwright.platforms.hosts.control.connections import Connections
 from shardwright.platforms.kubernetes.control.client.api import Api
 from shardwright.platforms.kubernetes.control.failures.lost_nodes import lost_nodes
 from shardwright.platforms.kubernetes.control.nodes.label_nodes import Labels, label_nodes, node_labels
-from shardwright.platforms.kubernetes.control.nodes.make_directories import make_directories, missing_directories
+from shardwright.platforms.kubernetes.control.nodes.make_directories import (
+    has_data,
+    make_directories,
+    missing_directories,
+)
 from shardwright.platforms.kubernetes.control.nodes.prepare_nodes import forecast_nodes, prepare_nodes
 from shardwright.platforms.kubernetes.node_fit import HOST_LABEL
 from shardwright.platforms.kubernetes.nodes import NodeImage
@@ -59,6 +63,15 @@ def ready_nodes(spec: ClusterSpec, image: NodeImage | None, api: Api, given: Con
         changes = prepare_nodes(nodes, image, shell, time.time, nfs=_uses_nfs(kube))
         changes += make_directories(directories, shell)
     return *changes, *label_nodes(api, labels, spec.name, {node.name for node in nodes})
+
+
+def export_has_data(spec: ClusterSpec, given: Connections | None) -> bool:
+    """Whether ssh finds files in a pod's directory on the NFS server. They outlast even the loss of Kubernetes."""
+    export = pods_of(spec).export
+    if export is None or export.host is None:
+        return False
+    with _shell(given, export.host) as shell:
+        return has_data(spec, export.host, shell)
 
 
 def unready_nodes(

@@ -16,7 +16,7 @@ from shardwright.app.front_end import FrontEnd
 from shardwright.app.job import Job
 from shardwright.app.kubernetes.member_identity import with_member_identity, with_sidecar_login
 from shardwright.app.kubernetes.new_ca import follow_new_ca, with_new_ca
-from shardwright.app.kubernetes.nodes import ready_nodes, unready_nodes, with_engine_image
+from shardwright.app.kubernetes.nodes import export_has_data, ready_nodes, unready_nodes, with_engine_image
 from shardwright.app.kubernetes.outside import Outside, refuse_unnamed_hosts
 from shardwright.app.kubernetes.skipped_pods import TIMEOUT, SkippedPods, restart_text
 from shardwright.app.request import Request
@@ -346,6 +346,12 @@ class PodSite(AssignsVolumes, ExposesServers, Heals):
     def prepare(self, before_start: Callable[[], object] = tuple) -> None:
         """See `Site.prepare`."""
         self.session.enter(DeployStage.START)
+        prepare_nodes: Callable[[], Iterable[str]]
+        prepare_nodes = partial(ready_nodes, self.platform.spec, self.image, self.platform.api, self.nodes)
+        self._deploy.end_killed_trial()
+        if self._deploy.rollout.policy_trial is not None and not export_has_data(self.platform.spec, self.nodes):
+            self._deploy.try_policy(prepare_nodes)
+            prepare_nodes = tuple  # that is done
         if pods_of(self.platform.spec).expose is not None:
             self.outside.create(self.platform, self._deploy.rollout)
             self.inspect()  # the ConfigMap and the certificate need the addresses
@@ -354,7 +360,6 @@ class PodSite(AssignsVolumes, ExposesServers, Heals):
         if HazardKind.RESTART_LOSES_KEYS in self.session.request.allow:  # these pods restart outside a plan
             restarted = rollout.without_sentinel
             self.session.keys.allow(Hazard(HazardKind.RESTART_LOSES_KEYS, pod.name, "") for pod in restarted)
-        prepare_nodes = partial(ready_nodes, self.platform.spec, self.image, self.platform.api, self.nodes)
         self._deploy.start([number(info, "maxmemory") for info in infos], prepare_nodes, before_start)
 
     def save_settings(self, names: Collection[str] | None = None) -> None:

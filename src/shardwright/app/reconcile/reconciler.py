@@ -263,7 +263,9 @@ class Reconciler:
             self._schedule.proved(self.clock.now(), inputs, ending.pods)
             self._schedule.looked(began)
         else:
-            self._schedule.failed(self.clock.now(), inputs, before, self._observer.members or Members())
+            # Each trial of the NetworkPolicy makes two pods, and a network rarely changes.
+            costly = ending.code == "bus-unprotected"
+            self._schedule.failed(self.clock.now(), inputs, before, self._observer.members or Members(), costly=costly)
         return self._reporter.ended(status, version, ending, consents)
 
     def _attempt(self, version: str, consents: Consents, quiet: Members | None) -> Deployed:

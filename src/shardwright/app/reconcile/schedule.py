@@ -99,6 +99,7 @@ class Schedule:
         ended: when it ended.
         failures: how many deploys in a row have failed.
         failed_restarts: how many of the last of those in a row have replaced pods.
+        is_slow_to_retry: whether the last failure is too costly to repeat soon.
         not_before: no deploy starts before this time.
         second_look: when a deploy has to confirm an earlier one; infinite if none has to.
         has_room: whether a node has opened since the last proof, while the pods are less spread than they were.
@@ -112,6 +113,7 @@ class Schedule:
     ended: float = 0.0
     failures: int = 0
     failed_restarts: int = 0
+    is_slow_to_retry: bool = False
     not_before: float = 0.0
     second_look: float = math.inf
     has_room: bool = False
@@ -150,7 +152,9 @@ class Schedule:
     @property
     def pause(self) -> float:
         """Seconds from the end of the last deploy to the next one, if nothing changes."""
-        return _backoff(self.failures) if self.failures else self.interval
+        if not self.failures:
+            return self.interval
+        return LONGEST_BACKOFF if self.is_slow_to_retry else _backoff(self.failures)
 
     def proved(self, now: float, inputs: Hashable, pods: frozenset[Member]) -> None:
         """Note a proof of these pods."""
@@ -166,11 +170,12 @@ class Schedule:
         if began >= self.second_look:
             self.second_look = math.inf
 
-    def failed(self, now: float, inputs: Hashable, before: Members, after: Members) -> None:
+    def failed(self, now: float, inputs: Hashable, before: Members, after: Members, *, costly: bool = False) -> None:
         """Note a failure, and the pods before and after. What the deploy did to them does not start the next one."""
         if inputs != self.inputs:
             self.failures = self.failed_restarts = 0
         self.failures += 1
+        self.is_slow_to_retry = costly
         has_replaced_pods = bool({pod.uid for pod in before.pods} - {pod.uid for pod in after.pods})
         self.failed_restarts = self.failed_restarts + 1 if has_replaced_pods else 0
         self.inputs, self.pods, self.ended = inputs, after.pods, now

@@ -31,6 +31,7 @@ from shardwright.platforms.kubernetes.pending_files import PendingFiles
 from shardwright.platforms.kubernetes.pod_names import declared_names, pod_names, pods_of, set_of
 from shardwright.platforms.kubernetes.pod_resources import refuse_low_default, require_room, resized_pods
 from shardwright.platforms.kubernetes.pods import PodState
+from shardwright.platforms.kubernetes.policy_trial import PolicyTrial, has_leftovers, plan_trial, trial_policy
 from shardwright.platforms.kubernetes.refused_changes import (
     refuse_half_restored,
     refuse_other_ca,
@@ -73,6 +74,7 @@ class Rollout:
         new: the pods that start for the first time.
         all_run: whether all other pods are Ready on working nodes, except those that are skipped.
         surplus: the pods that start only to be emptied. The deploy goes on without those that can't run.
+        policy_trial: what comes before the first write; None unless the cluster is new.
         refusals: all reasons against the deploy.
         findings: warnings for its report.
         repairs: what may be done although the deploy is refused, or has failed.
@@ -89,6 +91,7 @@ class Rollout:
     new: Sequence[str]
     all_run: bool
     surplus: Sequence[str]
+    policy_trial: PolicyTrial | None = None
     refusals: Sequence[ShardwrightError] = ()
     findings: Sequence[Finding] = ()
     repairs: Repairs = field(default_factory=Repairs)
@@ -128,7 +131,12 @@ class Rollout:
     def lines(self) -> list[str]:
         """What a preview shows of the objects."""
         blueprint, snapshot = self.blueprint, self.snapshot
-        lines = [*map(str, snapshot.changes(blueprint.final))]
+        lines = []
+        if has_leftovers(blueprint.spec.name, snapshot):
+            lines.append(f"delete NetworkPolicy {trial_policy(blueprint.spec.name)}, and the pods of that trial")
+        if self.policy_trial is not None:
+            lines.append(str(self.policy_trial))
+        lines += map(str, snapshot.changes(blueprint.final))
         lines += [f"delete Service {name}" for name in snapshot.surplus_services]
         if not self.refusals:
             final = {*map(str, blueprint.final)}
@@ -206,6 +214,7 @@ def plan_rollout(
         new=new,
         all_run=bool(expected) and expected <= ready,
         surplus=surplus,
+        policy_trial=plan_trial(blueprint, snapshot, allowed),
     )
     refusals, findings = _judge(rollout, allowed, skipped)
     repairs = plan_repairs(blueprint, snapshot, refusals)

@@ -31,6 +31,20 @@ def missing_directories(api: Api, spec: ClusterSpec) -> Directories:
     return missing
 
 
+def has_data(spec: ClusterSpec, host: HostSpec, shell: Shell) -> bool:
+    """Whether a directory of the volumes has files on this machine.
+
+    Raises:
+        ShardwrightError: ssh failed.
+    """
+    directories = join(one.directory for one in static_volumes(spec, wanted_members(spec)))
+    script = f'for directory in {directories}; do [ -z "$(ls -A "$directory" 2>/dev/null)" ] || echo used; done'
+    output = shell.read(host, script, seconds=LOOK_SECONDS)
+    if not output.ok:
+        raise script_error(host, output)
+    return "used" in output.lines
+
+
 def make_directories(directories: Directories, shell: Shell) -> tuple[str, ...]:
     """Create the directories for the user of the pods, with mode 0770. Returns the changes as text.
 

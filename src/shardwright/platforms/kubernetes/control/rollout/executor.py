@@ -18,6 +18,7 @@ from shardwright.platforms.kubernetes.control.rollout.interim_secrets import wit
 from shardwright.platforms.kubernetes.control.rollout.object_writer import ObjectWriter
 from shardwright.platforms.kubernetes.control.rollout.start_pods import PodStart
 from shardwright.platforms.kubernetes.control.rollout.trials import try_images, try_modules
+from shardwright.platforms.kubernetes.control.rollout.try_policy import end_policy_trial, try_policy
 from shardwright.platforms.kubernetes.control.storage.disk_pods import end_disk_pods
 from shardwright.platforms.kubernetes.control.storage.volumes import (
     drop_notes,
@@ -32,6 +33,7 @@ from shardwright.platforms.kubernetes.pending_files import PendingFiles
 from shardwright.platforms.kubernetes.plan import Rollout
 from shardwright.platforms.kubernetes.pod_names import declared_names, pod_names, pods_of, set_of
 from shardwright.platforms.kubernetes.pod_resources import resized_pods
+from shardwright.platforms.kubernetes.policy_trial import has_leftovers, trial_policy
 from shardwright.platforms.kubernetes.volumes import with_volume_consent
 from shardwright.waiting import Wait
 
@@ -62,6 +64,20 @@ class RolloutRun:
     coming: dict[str, str] = field(default_factory=dict)
     _pending: PendingFiles | None = None
     _unwritten: Sequence[ObjectChange] = ()
+
+    def end_killed_trial(self) -> None:
+        """Delete what a killed run has left of its trial of the NetworkPolicy."""
+        writer, cluster = self.writer, self.writer.spec.name
+        if has_leftovers(cluster, self.rollout.snapshot):
+            end_policy_trial(writer.api, writer.clock, cluster)
+            writer.note([f"delete NetworkPolicy {trial_policy(cluster)}"])
+
+    def try_policy(self, prepare_nodes: Callable[[], Iterable[str]]) -> None:
+        """Carry out the plan's `policy_trial`. Its pods may need the image and the label that the nodes get."""
+        writer, trial = self.writer, self.rollout.policy_trial
+        assert trial is not None
+        writer.note(prepare_nodes())
+        try_policy(writer.api, writer.clock, trial, writer.progress)
 
     def start(
         self,

@@ -27,6 +27,7 @@ from shardwright.platforms.kubernetes.image_change import depends_on_version, ve
 from shardwright.platforms.kubernetes.manifests import tls_secret
 from shardwright.platforms.kubernetes.ownership import MARK, labels_of
 from shardwright.platforms.kubernetes.pod_names import declared_names, pods_of
+from shardwright.platforms.kubernetes.policy_trial import plan_trial
 from shardwright.platforms.kubernetes.snapshot import Snapshot
 from shardwright.platforms.kubernetes.volumes import needs_class, unseen_claims
 from shardwright.spec.model import ClusterSpec
@@ -53,6 +54,8 @@ def completed(api: Api, snapshot: Snapshot, blueprint: Blueprint, allowed: Colle
     results = dry_runs(api, (*blueprint.first, *blueprint.final), allowed)
     has_changes = any(result.change for result in results.values())
     has_old_pods = any(pod.is_outdated(snapshot.revisions) for pod in pods.values())
+    if trial := plan_trial(blueprint, replace(snapshot, dry_runs=results), allowed):
+        results |= dry_runs(api, [trial.policy], allowed)  # a Role may name the policies that a deploy writes
     is_new = not claims and not pods_of(spec).empty_dir
     of_chart = is_new and has_release(api, spec.name)
     return replace(
