@@ -67,6 +67,7 @@ class Manifest:
         storage_class: their class; empty for the default. None if they are directories, which shardwright creates.
         cluster: the cluster that it belongs to.
         exposes: the pod, or the cluster, to which this Service leads clients outside Kubernetes.
+        has_default_mount: whether it is a volume or a class, and `cluster.yml` names no mount options.
     """
 
     kind: str
@@ -77,6 +78,7 @@ class Manifest:
     storage_class: str | None = None
     cluster: str = ""
     exposes: str = ""
+    has_default_mount: bool = False
 
     @property
     def configures_servers(self) -> bool:
@@ -127,6 +129,7 @@ def manifests(
         values = {**common, **asdict(kube.made_class), "storage_class": kube.storage_class}
         made.append(_made("StorageClass", kube.storage_class, "storage-class", values))
     made += (_volume(kube, volume, common) for volume in static_volumes(spec, members))
+    made = [replace(storage, has_default_mount=not kube.names_mount_options) for storage in made]
     made.append(_made("Service", f"{spec.name}-nodes", "service-nodes", common))
     made.append(_made("Service", spec.name, "service-clients", common))
     for shard, count in members.items():

@@ -109,6 +109,7 @@ def section_of(draft: Draft) -> KubernetesSpec | None:
         storage_class=section.storage.storageClassName or _class_name(draft, section),
         made_class=class_of(section.storage),
         export=export_of(draft, section.storage),
+        names_mount_options=bool(section.storage.mountOptions),
         local=section.storage.local,
         storage_size=stored_size(section.storage.size),
         sentinel_storage_size=stored_size(

@@ -18,7 +18,8 @@ _VOLUME = "${pv.metadata.name}"
 _DIRECTORY = "${pvc.metadata.namespace}-${pvc.metadata.name}-" + _VOLUME
 _NFS_PARAMETERS = {"subDir": _DIRECTORY, "onDelete": "retain", "mountPermissions": "0777"}
 """On an export with root_squash, `nobody` owns the directories, and the servers' user must be able to write there."""
-_NFS_OPTIONS = ("nfsvers=4.1", "hard", "timeo=600", "retrans=2", "noresvport", "noatime")
+_NFS_OPTIONS = ("nfsvers=4.1", "hard", "timeo=600", "retrans=2", "noatime")
+"""They lack `noresvport`: an export that admits other than reserved ports lets any process pose as the servers' user."""
 
 
 def check(draft: Draft, section: KubernetesSection) -> None:

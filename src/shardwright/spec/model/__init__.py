@@ -472,6 +472,7 @@ class KubernetesSpec:
         storage_class: StorageClass of the volumes; empty for the default class.
         made_class: this class, if the deploy creates it.
         export: NFS export of the volumes, if the deploy creates each volume; there is no class then.
+        names_mount_options: whether `cluster.yml` has the mount options of that class or export.
         local: directory on each node for local volumes; empty for none.
         storage_size: size of each volume, as in Kubernetes: ``10Gi``.
         sentinel_storage_size: size of the volume of a pod that has only a Sentinel.
@@ -508,6 +509,7 @@ class KubernetesSpec:
     storage_class: str = ""
     made_class: StorageClass | None = None
     export: NfsExport | None = None
+    names_mount_options: bool = False
     local: str = ""
     storage_size: str = "10Gi"
     sentinel_storage_size: str = "1Gi"

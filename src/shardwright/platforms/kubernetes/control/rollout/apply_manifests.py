@@ -18,6 +18,7 @@ from shardwright.platforms.kubernetes.control.own_objects import protect_objects
 from shardwright.platforms.kubernetes.control.pods.stale_containers import same_data_note
 from shardwright.platforms.kubernetes.control.storage.volumes import release_set
 from shardwright.platforms.kubernetes.differences import differences
+from shardwright.platforms.kubernetes.former_mounts import with_mount_options_of
 from shardwright.platforms.kubernetes.manifests import Manifest
 from shardwright.platforms.kubernetes.object_changes import (
     CLAIM,
@@ -101,6 +102,7 @@ def _dry_run(api: Api, manifest: Manifest, force: bool) -> DryRun:
     try:
         found = api.get(manifest.kind, manifest.name)
         _require_ours(manifest, found, api.namespace)
+        manifest = with_mount_options_of(found, manifest)
         wanted = as_applied(api, manifest, found, force=force)
     except ShardwrightError as error:
         if error.code == HazardKind.TAKES_OVER_FIELDS and not force:  # a preview shows what the consent would change
