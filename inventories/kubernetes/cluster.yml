@@ -21,3 +21,4 @@ settings:
 
 security:
   password: {env: SHARDWRIGHT_PASSWORD}
+  # trusted_network: true # if no NetworkPolicy is enforced, but only the members reach the bus; else add  tls: true

@@ -38,7 +38,7 @@ def test_new_volumes_use_reserved_ports(fields):
 def test_the_upgrade_writes_nothing_and_named_options_end_the_former_ones(fields):
     deployment = of_earlier_release(fields)
     pods = {pod["metadata"]["uid"] for pod in deployment.kubernetes.members.values()}
-    assert not deployment.run(Command.DRIFT).report.drift.rows
+    assert deployment.run(Command.DRIFT).report.drift == ()
     assert deployment.deploy().report.healthy
     assert [write.name for write in deployment.api.writes if write.kind != "ConfigMap"] == []
 

@@ -125,6 +125,10 @@ def test_data_that_has_outlived_its_claims_is_not_new():
     assert "temporary" not in preview(deployment)
 
 
+def test_an_adoption_is_not_new():
+    assert "temporary" not in preview(Deployment("cluster"), {"kubernetes": {"adopt": {"app": "old"}}})
+
+
 def test_a_role_without_the_trials_policy_fails_the_preview_too():
     deployment = Deployment("cluster")
     deployment.fault = lambda _, target: 403 if "cache.trial" in target else None

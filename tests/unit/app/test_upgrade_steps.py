@@ -14,6 +14,7 @@ HOSTS = [{"name": f"h{n}", "address": f"192.0.2.{n}", "zone": f"z{n}", "instance
 ON_HOSTS = {"name": "cache", "engine": "valkey", "hosts": HOSTS}
 IN_PODS = {"name": "cache", "engine": "valkey", "platform": "kubernetes", "shards": 3, "kubernetes": {"image": "v:9"}}
 SINCE_0_5 = ["cluster bus", "older copies", "members", "host keys"]
+ON_NFS = {"image": "v:9", "namespace": "a", "storage": {"nfs": {"server": "nfs.example", "path": "/export"}}}
 
 
 @pytest.mark.parametrize(
@@ -44,6 +45,7 @@ def test_a_first_deploy_has_no_earlier_version():
         ("0.7.0", ON_HOSTS | {"firewall": {"clients": []}}, {}, []),
         ("0.6.0", ON_HOSTS, {}, ["cluster bus"]),
         ("0.6.0", ON_HOSTS | {"exporter": True}, {}, ["cluster bus", "alerts"]),
+        ("0.7.0", IN_PODS | {"kubernetes": ON_NFS}, {}, ["lost volumes"]),
         ("0.6.0", IN_PODS | {"exporter": {"image": "e:1"}}, {"by_chart": True}, []),
         ("0.5.0", ON_HOSTS, {}, SINCE_0_5),
         ("0.5.0", ON_HOSTS, {"allowed": ["starts-empty"]}, [*SINCE_0_5, "starts-empty"]),

@@ -68,6 +68,13 @@ def test_a_drain_delays_a_deploy_for_a_limited_time_but_not_that_of_a_new_spec()
     assert first_deploy(proved(), drained, inputs="v2") == (0, Reason.INPUTS)
 
 
+def test_a_costly_failure_waits_for_the_longest_pause_or_a_new_spec():
+    schedule, none = Schedule(300), Members()
+    schedule.failed(1000, "v1", none, none, costly=True)
+    assert first_deploy(schedule, lambda _: none, 1000) == (1300, Reason.RETRY)
+    assert schedule.reason(1000, "v2", none) is Reason.INPUTS
+
+
 def test_it_backs_off_until_the_spec_changes_or_the_pods_recover():
     schedule, now, pauses = proved(), 1000, []
     for attempt in range(9):

@@ -16,6 +16,7 @@ from shardwright.spec.writing.scaffold import (
 )
 
 IMAGES = {"valkey": "docker.io/valkey/valkey:9.1", "redis": "docker.io/library/redis:8.8"}
+_ABOUT_THE_BUS = "# If your network enforces no NetworkPolicy, add  tls: true,  or  trusted_network: true  to security."
 
 
 def write_kubernetes_environment(
@@ -60,4 +61,6 @@ def write_kubernetes_environment(
         f"settings: {{maxmemory: 600mb, {CLIENT_LIMIT}}} # leaves room for saves below the limit",
         f"security: {{password: {{env: {VARIABLE}}}}} # or {{secret: NAME/KEY}}; never the password itself",
     ]
+    if mode is Mode.CLUSTER:
+        lines.append(_ABOUT_THE_BUS)
     return write_checked(directory, name, "\n".join(lines) + "\n", force=force)
