@@ -72,6 +72,7 @@ def has_all_keys(pods: Pods) -> bool:
 
 @pytest.mark.covers("`backup`, `restore`")
 def test_new_pods_get_a_backup_and_no_client_sees_half_of_it(source: Pods, target: Pods) -> None:
+    target.write(SMALL, trusted=False)  # a restore asks nothing of the network
     expect(source, 0, "backed up 300 keys", "backup", "--to", str(target.directory / "sets"), "--bandwidth", "2mb")
     expect(source, 4, "[restore-not-empty]", "restore", "--from", str(target.directory / "sets"))
     with target.start("restore", "--from", "sets") as process:

@@ -102,7 +102,8 @@ def test_data_on_nfs_outlives_its_pods_and_all_objects_of_kubernetes(site: Site,
         mounts = [line.split() for line in site.node.exec("grep", " nfs4 ", "/proc/mounts").stdout.splitlines()]
         assert {mount[0] for mount in mounts} == {f"{site.nfs.address}:/export/{name}" for name in NAMES}
         assert all({"vers=4.1", "hard"} <= {*mount[3].split(",")} for mount in mounts)
-        assert not any("noresvport" in mount[3] for mount in mounts)
+        connections = subprocess.check_output(["ss", "-Htn", "src", f"{site.nfs.address}:2049"], text=True)
+        assert max(int(line.rpartition(":")[2]) for line in connections.splitlines()) < 1024
         with redis.RedisCluster(host=pods.address(), password=CANARY, socket_timeout=30) as client:
             client.mset_nonatomic(KEYS)
         wait_for(lambda: all(value in site.logged() for value in KEYS.values()))

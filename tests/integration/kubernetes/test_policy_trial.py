@@ -8,6 +8,7 @@ import signal
 import time
 
 import pytest
+from tests.kit.kubernetes.node_ssh import ssh_to_nodes
 from tests.kit.pods.deployment import Pods, import_engine, pods_of
 from tests.kit.pods.helm import needs_helm, release_of
 from tests.kit.pods.network_policies import default_deny
@@ -80,6 +81,28 @@ def test_a_quota_without_room_is_quoted(pods):
     assert "policy-untried" in output
     assert "exceeded quota" in " ".join(output.split())
     assert names(pods) == []
+
+
+@pytest.mark.long
+def test_directories_with_data_on_the_nfs_server_are_not_new(pods, tmp_path):
+    """A node stands for the NFS server. It exports nothing, so the test ends when the claims exist."""
+    lab, directory = pods.lab, f"/run/node/{pods.space}"
+    lab.node("n1").exec("mkdir", directory)
+    with ssh_to_nodes(lab, tmp_path) as ssh:
+        login = f"{{user: root, port: {ssh.ports['n1']}, key: {ssh.key}, known_hosts: {ssh.known_hosts}}}"
+        export = f"{{size: 1Gi, nfs: {{server: 127.0.0.1, path: {directory}, ssh: {login}}}}}"
+        pods.write(SMALL, ("{size: 1Gi}", export), ("deployer.kubeconfig", str(lab.kubeconfig)), trusted=False)
+        deploy = ("deploy", "--allow", "starts-second-cluster")  # other tests leave claims
+        code, output = pods.run(*deploy)
+        assert code == 4, output
+        assert "bus-unprotected" in output
+
+        lab.node("n1").exec("mkdir", f"{directory}/cache-shard-2-0/6379")
+        with pods.start(*deploy) as process:
+            try:
+                wait_for(lambda: names(pods, "persistentvolumeclaims"), limit=120)
+            finally:
+                process.kill()
 
 
 @pytest.mark.long
