@@ -57,14 +57,6 @@ class Upgrade:
         remote = (host for host in spec.hosts if not (is_ip(host.address) and ip_address(host.address).is_loopback))
         return any(remote) or (bool(spec.hosts) and spec.listeners.beyond_loopback)
 
-    @property
-    def has_unseen_export(self) -> bool:
-        """Whether its pods' data on NFS would look like none without the claims, and only a policy protects its bus."""
-        spec, pods = self.spec, self.spec.kubernetes
-        if pods is None or pods.export is None or pods.export.host is not None:
-            return False
-        return spec.mode.sharded and spec.tls is None and not spec.security.trusted_network and pods.network is not None
-
 
 @dataclass(frozen=True, slots=True)
 class _Step:
@@ -90,7 +82,7 @@ _STEPS = (
     _Step(
         "0.8.0",
         "lost volumes",
-        lambda one: one.has_unseen_export,
+        lambda one: one.spec.has_unseen_export and one.spec.relies_on_network_policy,
         "if this cluster ever loses its claims and PersistentVolumes, a deploy takes it for new, and stops unless "
         "the network enforces NetworkPolicies",
         "add kubernetes.storage.nfs.ssh, so that it sees the data; or set security.trusted_network, if that is true",

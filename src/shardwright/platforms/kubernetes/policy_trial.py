@@ -148,9 +148,7 @@ def has_leftovers(cluster: str, snapshot: Snapshot) -> bool:
 def plan_trial(blueprint: Blueprint, snapshot: Snapshot, allowed: Collection[str]) -> PolicyTrial | None:
     """The trial; None unless the cluster is new, and its NetworkPolicy is all that protects its bus."""
     spec = blueprint.spec
-    # Whoever turns the policies off has said that something else protects the bus.
-    is_protected = spec.tls is not None or spec.security.trusted_network or pods_of(spec).network is None
-    if not spec.mode.sharded or is_protected or not _is_new(blueprint, snapshot, allowed):
+    if not spec.relies_on_network_policy or not _is_new(blueprint, snapshot, allowed):
         return None
     stateful_set = next(one for one in blueprint.first if one.kind == "StatefulSet")
     template = _spec_of(stateful_set)["template"]

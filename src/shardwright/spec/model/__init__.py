@@ -678,6 +678,18 @@ class ClusterSpec:
         return Listeners.parse(self.setting("bind", ""))
 
     @property
+    def relies_on_network_policy(self) -> bool:
+        """Whether only a NetworkPolicy protects a cluster bus. Whoever turns the policies off has something else."""
+        has_policy = self.kubernetes is not None and self.kubernetes.network is not None
+        return has_policy and self.mode.sharded and self.tls is None and not self.security.trusted_network
+
+    @property
+    def has_unseen_export(self) -> bool:
+        """Whether the pods' directories are on an NFS server to which no run logs in."""
+        export = self.kubernetes.export if self.kubernetes is not None else None
+        return export is not None and export.host is None
+
+    @property
     def needs_client_usage(self) -> bool:
         """Whether servers ask each other for certificates. The cluster bus always does."""
         return self.tls is not None and (self.mode.sharded or self.tls.auth_clients is not AuthClients.NO)
