@@ -92,7 +92,10 @@ def deployed_pods(stack: ExitStack, lab: KubernetesLab, image: str, mode: str, p
     stack.callback(lab.kubectl, "delete", "namespace", space, "--wait=false", "--ignore-not-found")
     pods = stack.enter_context(pods_of(lab, directory, image, space))
     pods.write(
-        ('settings: {cluster-node-timeout: "5000"}', MODES[mode]), ('persistence: {aof: false, save: ["3600 1"]}', "")
+        ('settings: {cluster-node-timeout: "5000"}', MODES[mode]),
+        ('persistence: {aof: false, save: ["3600 1"]}', ""),
+        ("  storage:", "  networkPolicy: false\n  storage:"),  # the lab enforces none; a peer knows this field, too
+        trusted=False,
     )
     deploy = pods.start_program([str(program)], "deploy")
     stack.callback(deploy.kill)

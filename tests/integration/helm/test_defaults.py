@@ -21,13 +21,15 @@ REGISTRY = "shardwright.invalid"
 DEFAULT = yaml.safe_load((CHART / "default-images.yaml").read_text())["valkey"]
 IMAGE = DEFAULT.replace("docker.io", REGISTRY)
 BACKUPS = {"cluster": {"backup": {"to": "/backups"}}, "backups": CLAIM}
+TRUSTED = "--set=cluster.security.trusted_network=true"
+"""What helm.md tells to add where, as in the lab, no NetworkPolicy is enforced."""
 
 
 def helm(release: Release, verb: str, chart: Path, **more: object) -> str:
     file = release.pods.directory / "values.yaml"
-    values = {"image": release.tool_image, "global": {"imageRegistry": REGISTRY}, **more}
-    file.write_text(json.dumps(values | {"cluster": {"security": {"trusted_network": True}}}))
-    return release.finish(release.start(verb, "cache", str(chart), f"--values={file}", "--wait", "--timeout=300s"))
+    file.write_text(json.dumps({"image": release.tool_image, "global": {"imageRegistry": REGISTRY}, **more}))
+    options = (f"--values={file}", TRUSTED, "--wait", "--timeout=300s")
+    return release.finish(release.start(verb, "cache", str(chart), *options))
 
 
 def follow_notes(release: Release, notes: str) -> str:

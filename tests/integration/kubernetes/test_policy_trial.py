@@ -93,9 +93,10 @@ def test_directories_with_data_on_the_nfs_server_are_not_new(pods, tmp_path):
         export = f"{{size: 1Gi, nfs: {{server: 127.0.0.1, path: {directory}, ssh: {login}}}}}"
         pods.write(SMALL, ("{size: 1Gi}", export), ("deployer.kubeconfig", str(lab.kubeconfig)), trusted=False)
         deploy = ("deploy", "--allow", "starts-second-cluster")  # other tests leave claims
-        code, output = pods.run(*deploy)
-        assert code == 4, output
-        assert "bus-unprotected" in output
+        for _ in range(2):  # the first run creates the directories, but they are empty
+            code, output = pods.run(*deploy)
+            assert code == 4, output
+            assert "bus-unprotected" in output
 
         lab.node("n1").exec("mkdir", f"{directory}/cache-shard-2-0/6379")
         with pods.start(*deploy) as process:
