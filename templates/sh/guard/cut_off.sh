@@ -136,6 +136,12 @@ note_position() {
     noted_offset=${field:-0}
 }
 
+note_last_position() { # until it loads the full copy, a former primary still tells where it has stopped
+    [ "$end" != "$noted_end" ] && says '^master_link_status:down' && ! says '^(async_)?loading:1' && has_links "$cut_off" || return 0
+    read_field master_repl_offset
+    [ "${field:-0}" -le "$noted_offset" ] || note_position
+}
+
 # The file `alone` says that it misses a replica. A run then looks for files aside at its end, too.
 note_replicas() {
     in_step=$(printf '%s\n' "$said" | grep -cE ',state=online,.*,lag=[012](,|$)')
@@ -154,6 +160,7 @@ judge_demotion() { # PORT
     if [ -z "$role" ]; then # only the files tell that a full copy may have come
         [ $((silences += 1)) -ge 10 ] && ! has_links "$cut_off" || return 0
     else
+        note_last_position
         says '^master_link_status:up' || { says '^master_sync_in_progress:1' && ! says '^aof_buffer_length:[1-9]'; } || return 0
         # After a partial resync, a former primary remembers its former history.
         if ! says '^master_(replid2:0+|sync_in_progress:1)$' || gave_slots_away "$1" || heir_has_writes; then
@@ -168,12 +175,6 @@ judge_demotion() { # PORT
 # If not, `unreceived` may tell an import how many bytes at the end of the append-only file include all writes that it lacks.
 heir_has_writes() {
     end=$(end_of_writes "$cut_off")
-    # Until it loads the full copy, the server still tells where it has stopped.
-    if [ "$end" != "$noted_end" ] && says '^master_link_status:down' && ! says '^(async_)?loading:1' && has_links "$cut_off"; then
-        earlier_offset=$noted_offset
-        note_position
-        [ "$noted_offset" -gt "$earlier_offset" ] || return 1
-    fi
     read_field master_host
     heir=$field
     read_field master_port
@@ -188,10 +189,10 @@ heir_has_writes() {
     return 1
 }
 
-gave_slots_away() { # PORT: a primary may follow the one that has taken its last slot
+gave_slots_away() { # PORT: a primary may follow that of another shard, which has taken its last slot
     [ "$mode" = cluster ] && [ ! -e "$cut_off/alone" ] || return 1
     find_members "$1"
-    case $newline$former_shard in *"$newline${shard%% *} slave"*) return 1 ;; esac
+    case $newline$former_shard in *"$newline${shard%% *} "*) return 1 ;; esac
     [ -n "$shard" ]
 }
 

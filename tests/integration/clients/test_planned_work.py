@@ -65,6 +65,7 @@ def test_only_what_the_run_and_the_manual_announce_fails(tmp_path, deployment, o
             project.use_old_engine()
         project.run("deploy")
         problems = judge_each(project, operations)
+        assert not [*tmp_path.rglob("aside/*/replaced")], "routine work has left files aside"
     assert not problems, problems
 
 
