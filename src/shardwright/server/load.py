@@ -22,6 +22,8 @@ _FLUSHES = ("cmdstat_flushall", "cmdstat_flushdb")
 _OVERHEADS = ("used_memory_startup", "mem_clients_normal", "mem_cluster_links")
 _IDLE = re.compile(r" idle=(\d{1,12}) flags=(\S+) ", re.ASCII)
 _PLACE = re.compile(r" laddr=\S*:(\d{1,5}) .*? flags=(\S+) ", re.ASCII)
+_LOOK = re.compile(r" age=[01] .* cmd=(NULL|auth|info|quit) ", re.ASCII)
+"""A connection of the guard's watcher. It only sends INFO, and is over in a moment."""
 _OUTPUT = re.compile(r" flags=(\S+) .*? omem=(\d{1,18}) ", re.ASCII)
 _CLASSES = {"S": "replica", "P": "pubsub"}
 """Classes of `client-output-buffer-limit`, by the flag of their connections."""
@@ -171,8 +173,8 @@ def has_field_ttls(keyspace: str) -> bool:
 
 
 def clients_at(client_list: Iterable[str], port: int) -> int:
-    """Return how many clients use a port of the server, from lines of `CLIENT LIST`. Other servers don't count."""
-    found = (_PLACE.search(line) for line in client_list)
+    """Return how many clients use a port of the server, from lines of `CLIENT LIST`. Servers and guards don't count."""
+    found = (_PLACE.search(line) for line in client_list if not _LOOK.search(line))
     return sum(1 for m in found if m and int(m[1]) == port and not {"S", "M"} & set(m[2]))
 
 

@@ -11,6 +11,7 @@ from shardwright.model.sentinel_steps import ForgetLost, StopMonitoring
 from shardwright.model.slot_steps import MigrateSlots
 from shardwright.model.slots import SlotSet
 from shardwright.model.wire import ReplyError, Silence
+from shardwright.server.load import clients_at
 
 PRIMARY, REPLICA, OTHER, SENTINEL = (Seat(name, name[:2]) for name in ("h1:1", "h2:1", "h3:1", "h1:1/sentinel"))
 SERVERS = (PRIMARY, REPLICA, OTHER)
@@ -254,3 +255,10 @@ def test_node_redis_is_warned_before_sentinels_forget_the_replicas_that_it_reads
 def test_redis_py_is_warned_before_a_server_with_subscribers_stops(channels, kinds):
     servers = Servers(OTHER, clients=[line(library="redis-py")], pubsub_channels=channels)
     assert list(warnings(servers, Reset(OTHER, 0), Shutdown(OTHER))) == kinds
+
+
+@pytest.mark.parametrize(
+    ("cmd", "age", "clients"), [("NULL", 0, 0), ("auth", 1, 0), ("info", 0, 0), ("get", 0, 1), ("auth", 2, 1)]
+)
+def test_a_look_of_the_watcher_does_not_keep_a_port_open(cmd, age, clients):
+    assert clients_at([line(cmd, age=age)], 6379) == clients
