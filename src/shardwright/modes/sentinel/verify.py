@@ -232,10 +232,12 @@ def _sites(topology: Topology, state: State) -> Iterator[Finding]:
 
 
 def _one_replica(topology: Topology) -> Iterator[Finding]:
-    if len(topology.nodes) == 2 and not replicas_to_write(dict(topology.settings)):
+    settings = dict(topology.settings)
+    if len(topology.nodes) == 2 and not replicas_to_write(settings):
+        fate = "kept only in files aside" if settings.get("appendonly") == "yes" else "lost"
         text = (
             "the primary accepts writes without its only replica; if it is cut off and replaced, the writes of clients "
-            "that still reach it are lost"
+            f"that still reach it are {fate}"
         )
         hint = "add a second replica; or set min-replicas-to-write to 1, which stops writes while a server is down"
         yield Finding("writes-without-replica", Severity.INFO, topology.name, text, hint)

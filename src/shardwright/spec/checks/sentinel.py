@@ -9,7 +9,7 @@ from shardwright.spec.checks.draft import Draft
 from shardwright.spec.checks.hosts import all_local, ports_of, settle_one_shard
 from shardwright.spec.checks.security import is_given
 from shardwright.spec.model import SENTINEL_OFFSET, SentinelSpec, ServiceManager
-from shardwright.spec.schema.document import HostSection, KubernetesSection, SentinelSection
+from shardwright.spec.schema.document import HostSection, KubernetesSection, PersistenceSection, SentinelSection
 from shardwright.spec.schema.security import SecuritySection
 
 REPLICAS = 2
@@ -137,7 +137,9 @@ def _settings(draft: Draft) -> None:
         if name.lower() in ("min-replicas-to-write", "min-slaves-to-write") and value == "0":
             if draft.number("replicas") == 1:  # it is the default then
                 continue
-            hint = "a primary that is cut off would accept writes until the network is back, and then lose them"
+            kept = draft.get("persistence", PersistenceSection)
+            fate = "keep them only in files aside, for you to import" if kept and kept.aof else "lose them"
+            hint = f"a primary that is cut off would accept writes until the network is back, and then {fate}"
             draft.warn("loss-unbounded", ("settings", name), f"{name} 0", "at least 1, the default", hint)
 
 
