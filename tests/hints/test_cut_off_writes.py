@@ -62,4 +62,4 @@ def test_the_hint_adds_the_lost_keys_and_undoes_nothing(tmp_path: Path) -> None:
         assert "changed in the cut" in printed
         (files,) = data.glob("aside/*")
         assert read_as_the_manual_says(files, record.key("changed in the cut")) == "late"
-        assert "aside" not in succeeds("shardwright verify .", local)
+        assert "/aside/" not in succeeds("shardwright verify .", local)

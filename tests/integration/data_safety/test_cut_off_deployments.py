@@ -11,6 +11,7 @@ import pytest
 import redis
 from tests.kit.failures.aside import await_links, await_verdict, names_in, sets_of
 from tests.kit.failures.bad_disks import data_of
+from tests.kit.failures.lost_writes import await_demotion
 from tests.kit.ports import block
 from tests.kit.projects.environments import CANARY, NEXT
 from tests.kit.projects.local_cluster import claimed
@@ -48,7 +49,7 @@ def force_failover(pair: Deployment) -> None:
 
 
 def await_resync(made, server: redis.Redis, port: int) -> None:
-    wait_for(lambda: server.info().get("master_link_status") == "up", "the old primary follows", limit=LIMIT)
+    await_demotion(server)
     await_verdict(data_of(made, port))
 
 
@@ -87,7 +88,7 @@ def test_with_sentinels_routine_work_keeps_nothing(pair: Deployment) -> None:
     assert pair.at(heir).info("stats")["sync_full"] >= 1
     assert not [*pair.base.glob("data/*/*/aside")]
     done = pair.shardwright("deploy", ".")
-    assert (done.code, "aside" in done.out + done.err) == (0, False), done
+    assert (done.code, "/aside/" in done.out + done.err) == (0, False), done
 
 
 def test_the_watcher_follows_a_new_password_and_a_switch_to_tls(tmp_path: Path) -> None:

@@ -70,4 +70,4 @@ def test_a_deploy_and_a_verify_find_the_files_beside_sentinels(kubernetes, tmp_p
             code, printed = pods.types(line)
         assert code == 0, printed
         record.assert_served(new)
-        assert "aside" not in does(pods, "deploy")
+        assert "/aside/" not in does(pods, "deploy")

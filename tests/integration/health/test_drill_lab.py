@@ -174,11 +174,16 @@ def test_a_cut_ends_by_itself_if_the_drill_is_killed(cluster: Deployed, tmp_path
     assert left(one) == ""
 
 
+def kept_after_cuts(hosts: list[LabHost]) -> set[str]:
+    listing = "ls /var/lib/shardwright/*/*/aside/*/replaced"
+    return {f"{host.name}:{mark}" for host in hosts for mark in host.exec(listing, check=False).stdout.split()}
+
+
 @pytest.mark.covers("`reboot`")
 def test_a_reboot_stops_at_a_failed_command_and_resumes_there(cluster: Deployed) -> None:
     """It is here for the hosts. The command fails on a host whose server is a primary, too."""
     hosts, booted = cluster.hosts, boot_ids(cluster.hosts)
-    broken = primaries(hosts)[0]
+    broken, kept = primaries(hosts)[0], kept_after_cuts(hosts)
     broken.exec("touch /root/broken")
     command = f"""{COUNT}; grep -q myself,slave /var/lib/shardwright/trial/6379/nodes.conf
         if [ -e /root/broken ]; then echo "it's broken: $((6 * 7))"; exit 3; fi"""
@@ -192,6 +197,7 @@ def test_a_reboot_stops_at_a_failed_command_and_resumes_there(cluster: Deployed)
         broken.exec("rm /root/broken")
         resumed = cluster.shardwright("reboot", ".", "--run", command, timeout=500)
     assert resumed.proved, resumed
+    assert kept_after_cuts(hosts) <= kept
     assert finished
     assert rebooted(hosts, halfway) == booted.keys() - finished
     assert patches(hosts) == dict.fromkeys(booted, 1) | {broken.name: 2}

@@ -10,6 +10,7 @@ import pytest
 import redis
 from tests.integration.kubernetes.pod_clients import at, primary_of
 from tests.kit.failures.aside import LINKS, names_in
+from tests.kit.failures.lost_writes import await_demotion
 from tests.kit.kubernetes import KubernetesCluster
 from tests.kit.pods.deployment import Pods, pods_of
 from tests.kit.pods.official_images import import_stand_in
@@ -38,7 +39,7 @@ def has(pods: Pods, pod: str, name: str) -> bool:
 
 
 def await_verdict(pods: Pods, pod: str, server: redis.Redis) -> None:
-    wait_for(lambda: server.info().get("master_link_status") == "up", f"{pod} follows", limit=120)
+    await_demotion(server)
     wait_for(lambda: not has(pods, pod, LINKS), "the watcher has judged the files", limit=60)
 
 

@@ -17,6 +17,7 @@ from redis.backoff import NoBackoff
 from redis.retry import Retry
 from tests.integration.restore.rebuilds import KEYS, LIBRARY
 from tests.kit.backups.lab_rebuilds import ONE_HOST, clients, succeed
+from tests.kit.failures.aside import LINKS
 from tests.kit.hosts.lab_cluster import Deployed
 from tests.kit.hosts.lab_sentinels import Deployment
 from tests.kit.hosts.nfs import nfs
@@ -223,7 +224,7 @@ def assert_outage_as_told(site: Environment, host: LabHost, nfs: NfsServer) -> N
     print(checked)
     assert re.search(r"\[storage-silent\] h1.*/srv/data", checked.err), checked
     nfs.start()
-    files = [*nfs.directory.rglob("*.aof")]
+    files = [file for file in nfs.directory.rglob("*.aof") if LINKS not in file.parts]
     wait_for(lambda: sum(f.read_bytes().count(b"\ncount\r") for f in files) >= counts[-1], "all is saved", 300)
     wait_for(lambda: site.shardwright("status", ".").code == 0, "the servers go on", 120)
 

@@ -106,7 +106,7 @@ def test_without_append_only_files(backups: Backups, local: Local, shards: int, 
     done = restore(local, folder)
     assert (done.proved, COPIED in done.err) == (True, False), done
     assert_back(local, backups, shards)
-    assert len([*local.base.rglob("dump.rdb")]) == files
+    assert len([*local.base.glob("data/*/*/dump.rdb")]) == files
     if files:
         local.end()
         assert local.run().proved

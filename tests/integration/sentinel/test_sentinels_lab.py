@@ -169,6 +169,7 @@ def test_a_primary_hands_over_before_a_planned_stop(lab: Lab, made: Deployment, 
     assert SENTINEL in old.exec(["systemctl", "show", "-p", "After", SERVER]).stdout
     again = made.run()
     assert is_proved(again), again
+    assert "/aside/" not in again.out + again.err
 
 
 @pytest.mark.long

@@ -5,7 +5,7 @@ from __future__ import annotations
 import threading
 import time
 from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from pathlib import Path
 
 import redis
@@ -28,7 +28,12 @@ def await_watcher(data: Path) -> None:
 
 
 def await_demotion(primary: redis.Redis) -> None:
-    wait_for(lambda: primary.info().get("master_link_status") == "up", "the old primary follows the new one", limit=180)
+    def follows() -> bool:
+        with suppress(redis.ConnectionError):  # a Sentinel closes all connections of the server that it demotes
+            return primary.info().get("master_link_status") == "up"
+        return False
+
+    wait_for(follows, "the old primary follows the new one", limit=180)
 
 
 class Record:
