@@ -72,6 +72,14 @@ class _Step:
 _STEPS = (
     _Step(
         "0.8.0",
+        "rolling restarts",
+        lambda one: one.spec.hosts and one.spec.mode is not Mode.STANDALONE,
+        "a later deploy with nothing else to do may restart the servers in turn: for a security patch of their series, "
+        "or for the watcher that keeps a cut-off primary's last writes",
+        "no pipeline has to change. To choose the time of such restarts:  shardwright explain patches",
+    ),
+    _Step(
+        "0.8.0",
         "cluster bus",
         lambda one: one.gets_bus_filter,
         "a deploy now closes the bus ports to all but the members, with an nftables table on each host. It refuses a "

@@ -13,8 +13,8 @@ from shardwright.platforms.guard_header import version_of
 HOSTS = [{"name": f"h{n}", "address": f"192.0.2.{n}", "zone": f"z{n}", "instances": 2} for n in (1, 2, 3)]
 ON_HOSTS = {"name": "cache", "engine": "valkey", "hosts": HOSTS}
 IN_PODS = {"name": "cache", "engine": "valkey", "platform": "kubernetes", "shards": 3, "kubernetes": {"image": "v:9"}}
-SINCE_0_5 = ["cluster bus", "older copies", "members", "host keys"]
 ON_NFS = {"image": "v:9", "namespace": "a", "storage": {"nfs": {"server": "nfs.example", "path": "/export"}}}
+SINCE_0_5 = ["rolling restarts", "cluster bus", "older copies", "members", "host keys"]
 
 
 @pytest.mark.parametrize(
@@ -41,11 +41,11 @@ def test_a_first_deploy_has_no_earlier_version():
 @pytest.mark.parametrize(
     ("version", "fields", "facts", "subjects"),
     [
-        ("0.7.0", ON_HOSTS, {}, ["cluster bus"]),
-        ("0.7.0", ON_HOSTS | {"firewall": {"clients": []}}, {}, []),
-        ("0.6.0", ON_HOSTS, {}, ["cluster bus"]),
-        ("0.6.0", ON_HOSTS | {"exporter": True}, {}, ["cluster bus", "alerts"]),
         ("0.7.0", IN_PODS | {"kubernetes": ON_NFS}, {}, ["lost volumes"]),
+        ("0.7.0", ON_HOSTS, {}, ["rolling restarts", "cluster bus"]),
+        ("0.7.0", ON_HOSTS | {"firewall": {"clients": []}}, {}, ["rolling restarts"]),
+        ("0.6.0", ON_HOSTS, {}, ["rolling restarts", "cluster bus"]),
+        ("0.6.0", ON_HOSTS | {"exporter": True}, {}, ["rolling restarts", "cluster bus", "alerts"]),
         ("0.6.0", IN_PODS | {"exporter": {"image": "e:1"}}, {"by_chart": True}, []),
         ("0.5.0", ON_HOSTS, {}, SINCE_0_5),
         ("0.5.0", ON_HOSTS, {"allowed": ["starts-empty"]}, [*SINCE_0_5, "starts-empty"]),

@@ -23,6 +23,7 @@ SECTIONS = {
     "helm-backups": ("helm", "Back up and restore"),
     "image": ("helm", "Build the image"),
     "import-live": ("import", "Import from running servers"),
+    "patches": ("upgrade", "Security patches"),
     "reboot": ("restart", "Patch and reboot hosts"),
     "reconcile": ("helm", "The reconciler"),
     "repository": ("engines", "Install the engine from upstream"),
