@@ -58,6 +58,18 @@ def newest_advisory(product: str, version: Version, *, cluster: bool) -> Advisor
     return found
 
 
+def lacks_fixes(product: str, version: Version) -> bool:
+    """Whether the table calls this version insecure in any mode. No hint recommends such a version."""
+    return newest_advisory(product, version, cluster=True) is not None
+
+
+def advisable(product: str, versions: str) -> str:
+    """The given `engine.version` if it admits a release with all fixes; otherwise the nearest series that does."""
+    wanted = VersionRange.parse(versions)
+    advisory = newest_advisory(product, wanted.low, cluster=True)
+    return versions if advisory is None or wanted.contains(advisory.fixed) else "{}.{}".format(*advisory.fixed.series)
+
+
 def fixed_patch(product: str, version: Version, wanted: VersionRange, *, cluster: bool) -> Version | None:
     """The newest security release of this version's own series that `wanted` admits; None if there is no later one.
 

@@ -41,6 +41,8 @@ def _any(_series: tuple[int, int]) -> bool:
 
 
 _SECOND_CLUSTER = "deploy {} as a second cluster, and copy the data into it:  shardwright explain import"
+_FROM_REDIS_6 = choices(_SECOND_CLUSTER.format("it"), "upgrade in two steps:  shardwright explain upgrade")
+"""The step between is Redis 7.0, which lacks security fixes. The page says so."""
 _RULES = (
     _Rule(
         "valkey",
@@ -73,7 +75,7 @@ _RULES = (
         Blocked(
             "upgrade-path",
             "nodes of Redis 6.2 and older drop the bus messages of 7.2 and newer (redis issue 12685)",
-            'first upgrade to Redis 7.0: engine {product: redis, version: "7.0"}',
+            _FROM_REDIS_6,
         ),
     ),
     _Rule(
@@ -84,7 +86,7 @@ _RULES = (
         Blocked(
             "upgrade-path",
             "nodes of Redis 6.2 and older drop the bus messages of Redis 7.2, which Valkey speaks (redis issue 12685)",
-            'first upgrade to Redis 7.0: engine {product: redis, version: "7.0"}',
+            _FROM_REDIS_6,
         ),
     ),
 )

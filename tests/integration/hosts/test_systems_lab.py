@@ -125,7 +125,9 @@ def test_ubuntu_22_04_has_only_a_redis_that_is_too_old(lab: Lab, tmp_path: Path)
         made.publish_debs("6.0.16")
         made.want("redis")
         text = refusal(made, "engine-not-offered", "apt offers redis-server 5:6.0.16", "wanted Redis 7.0 or newer")
-        made.want(advised("engine-not-offered", text, "engine: bundled").removeprefix("engine: "))
+        assert "repository: redis}" in text
+        assert "engine: bundled" not in text  # it may lack security fixes; but it must run there
+        made.want("bundled")
         assert (result := made.run()).proved, result
 
 
@@ -136,9 +138,9 @@ def test_ubuntu_26_04_and_alma_10_must_get_engines_that_can_copy_each_other(lab:
         made.rpms.package("redis", "7.2.7", "1.el10")
         made.rpms.publish()
         made.want("redis")
-        text = refusal(made, "engine-older", "h1 has redis 8.0.5, and h2 gets 7.2.7, h3 gets 7.2.7", 'version: "8.0"')
+        text = refusal(made, "engine-older", "h1 has redis 8.0.5, and h2 gets 7.2.7, h3 gets 7.2.7", 'version: "8.2"')
         assert "engine-older" in made.play("--tags", "host", timeout=SECONDS).out, text
-        made.want('{product: redis, version: "8.0"}')
+        made.want('{product: redis, version: "8.2"}')
         refusal(made, "engine-not-offered", "repository: redis}")
 
 
@@ -165,7 +167,7 @@ class TestDnf:
         assert "install redis (Redis 7.0.15, with the module stream redis:7)" in self.planned(made)
 
         made.want('{product: redis, version: "8.2"}')
-        refusal(made, "engine-not-offered", "dnf offers redis 7.0.15-1.module", '{product: redis, version: "7.0"}')
+        refusal(made, "engine-not-offered", "dnf offers redis 7.0.15-1.module", '"8.2", repository: redis}')
         made.want("redis")
 
         host.exec("dnf -y module disable redis")

@@ -19,8 +19,8 @@ OPEN = [
     ("redis", "7.0.15", "redis", "7.0.11"),
 ]
 SHUT = [
-    ("redis", "6.2.7", "redis", "7.2", "upgrade-path", "first upgrade to Redis 7.0"),
-    ("redis", "6.2.7", "valkey", "any", "upgrade-path", "first upgrade to Redis 7.0"),
+    ("redis", "6.2.7", "redis", "7.2", "upgrade-path", "upgrade in two steps"),
+    ("redis", "6.2.7", "valkey", "any", "upgrade-path", "upgrade in two steps"),
     ("redis", "7.4.1", "valkey", "any", "upgrade-path", "version (12 or higher)"),
     ("redis", "8.0.2", "valkey", "9.1", "upgrade-path", "version (12 or higher)"),
     ("valkey", "7.2.5", "redis", "7.2", "upgrade-path", "read Valkey's files"),

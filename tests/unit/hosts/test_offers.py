@@ -59,12 +59,22 @@ def test_the_plan_names_the_version(blueprint: Blueprint, state: HostState, text
     ("state", "versions", "code", "ways", "no_ways"),
     [
         (host("ubuntu-22.04", "no-offer\tversion", "offer\t5:6.0.16-1"), "any", "engine-not-offered", [MAKER], ["6.0"]),
-        (host("ubuntu-24.04", "no-offer\tversion"), "any", "engine-not-offered", ["Redis 7.0 (universe)"], []),
+        (host("ubuntu-24.04", "no-offer\tversion"), "any", "engine-not-offered", [MAKER], ["Redis 7.0"]),
+        (
+            host("rhel-9", "no-offer\tversion"),
+            "any",
+            "engine-not-offered",
+            ["enable the repository with Redis 7.2"],
+            [],
+        ),
+        (host("ubuntu-24.04", "no-offer\tversion"), "8.0", "engine-not-offered", [f'"8.2", {MAKER}'], ['"8.0"']),
+        (host("ubuntu-24.04", "no-offer\tversion"), "8.2.1", "engine-not-offered", [f'"8.2", {MAKER}'], ["8.2.1"]),
+        (host("rhel-9", "no-offer\tversion", "offer\t0:7.2.7-1"), "8.2", "engine-not-offered", [MAKER], ['"7.2"']),
         (host("ubuntu-24.04", "no-offer\tversion"), "8.2", "engine-not-offered", ["Valkey 7.2"], ["enable"]),
         (host("amazon-2023", "no-offer\tversion"), "any", "engine-not-offered", ["engine: valkey"], ["redis6", MAKER]),
         (host("rhel-9", "no-offer\tversion\tno mirror"), "any", "dnf-failed", ["/etc/yum.repos.d"], []),
         (
-            host("rhel-9", "no-offer\tversion\tno mirror", "offer\t0:7.2.7-1"),
+            host("rhel-9", "no-offer\tversion\tno mirror", "offer\t0:7.2.17-1"),
             "8.2",
             "engine-not-offered",
             ['"7.2"'],
@@ -79,7 +89,7 @@ def test_a_refusal_says_what_would_work(
 ) -> None:
     (error,) = offer_refusals("h1", wanting(blueprint, versions).engine, ("redis",), state)
     assert error.code == code
-    assert [way for way in (*ways, "engine: bundled") if way not in error.hint] == []
+    assert [way for way in (*ways, "shardwright explain engines") if way not in error.hint] == []
     assert [way for way in no_ways if way in error.hint] == []
 
 

@@ -99,7 +99,7 @@ def test_a_system_without_known_packages(environment: Environment, blueprint: Bl
     state = replace(bare, os_id="arch", os_like="", os_name="Arch Linux")
     text = only(refused(environment, blueprint, state), "os-unsupported")
     assert "Arch Linux" in text
-    assert "bundled" in text
+    assert "your own bundle" in text
 
 
 def test_systemd_that_is_not_there(environment: Environment, blueprint: Blueprint, bare: HostState) -> None:

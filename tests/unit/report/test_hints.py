@@ -9,7 +9,7 @@ from functools import cache
 
 import click
 import pytest
-from tests.unit.report.printed_texts import FILLED, ROOT, commands, source_hints, texts
+from tests.unit.report.printed_texts import FILLED, PACKAGE, ROOT, Text, commands, hints, source_hints, texts
 from tests.unit.report.typed_commands import PROSE, refusal
 
 from shardwright.app.options.run_options import CONSENTS
@@ -171,3 +171,11 @@ def test_doing_what_the_hint_says_repairs_the_file(right: str, wrong: str, code:
     assert problem is not None
     assert problem.code == code
     assert mistake(obeyed(bad, problem)) is None
+
+
+def test_no_text_recommends_an_engine_that_lacks_security_fixes() -> None:
+    """The bundled engine lacks them for most of the time, and so does any exact version, sooner or later."""
+    advice = re.compile(r'engine: bundled|version: "(7\.0|\d+\.\d+\.\d+)"')
+    scripts = [Text(file.name, file.read_text(encoding="utf-8")) for file in PACKAGE.rglob("*.sh")]
+    said = {text.place for text in (*hints(), *scripts) if advice.search(text.words)}
+    assert said == {"bundle-not-bundled"}  # it says what the field `bundles` needs

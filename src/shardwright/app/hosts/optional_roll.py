@@ -32,7 +32,6 @@ from shardwright.platforms.hosts.control.supervisor import HostsSupervisor, Obse
 from shardwright.platforms.hosts.repository.channel import repository_of
 
 WATCHER = "the watcher that keeps a cut-off primary's last writes"
-_HOLD = "To stay on this version, name it exactly in engine.version"
 
 
 def host_roll(hosts: RunHosts, restarted: Collection[Seat], *, asks_hosts: bool, is_preview: bool) -> HostRoll:
@@ -79,7 +78,7 @@ class HostRoll:
         """See `OptionalRoll.way_out`."""
         if not self.patches:
             return f"when it suits your clients:  shardwright restart {ENVIRONMENT}  It asks for the consents that it needs"
-        return f"when it suits your clients, {self._by_hand} The deploy asks for the consents that it needs. {_HOLD}"
+        return f"when it suits your clients, {self._by_hand}. The deploy asks for the consents that it needs"
 
     @property
     def has_other_changes(self) -> bool:
@@ -108,7 +107,7 @@ class HostRoll:
             first = next(host for host in asked if host.spec.name in stale)
             gain = f"any security update of {engine_packages(*first.blueprint_and_state)[0]}"
             failure = f"{', '.join(sorted(stale))} can't refresh the package lists: {stale[first.spec.name]}"
-            self._warn([gain], failure, f"repair the package sources there, refresh the lists, and deploy. {_HOLD}")
+            self._warn([gain], failure, "repair the package sources there, refresh the lists, and deploy")
 
     def expected_supervisor(self) -> HostsSupervisor:
         """See `OptionalRoll.expected_supervisor`."""
@@ -181,9 +180,7 @@ class HostRoll:
 
     def _give_up(self, failure: str) -> None:
         self._warn(
-            self._patch_names,
-            failure,
-            f"remove that cause, and deploy. To insist on the patch, {self._by_hand} {_HOLD}",
+            self._patch_names, failure, f"remove that cause, and deploy. To insist on the patch, {self._by_hand}"
         )
 
     def _warn(self, gains: Sequence[str], failure: str, way_out: str) -> None:
@@ -194,8 +191,8 @@ class HostRoll:
     def _by_hand(self) -> str:
         host = self._patched[0]
         if versions := self.patches[host.spec.name].versions:
-            return f'write  version: "{versions}"  under engine, and deploy.'
-        return f"upgrade {' and '.join(engine_packages(*host.blueprint_and_state))} on the hosts yourself, and deploy."
+            return f'write  version: "{versions}"  under engine, and deploy'
+        return f"upgrade {' and '.join(engine_packages(*host.blueprint_and_state))} on the hosts yourself, and deploy"
 
     @property
     def _patch_names(self) -> list[str]:

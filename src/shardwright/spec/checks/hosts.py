@@ -267,7 +267,8 @@ def _engine(draft: Draft) -> None:
         draft.refuse(problem.code, ("engine", "version"), problem.found, problem.wanted, problem.hint)
     if wanted.is_exact and (advisory := newest_advisory(engine.product, wanted.low, cluster=False)):
         found = f"{engine.title} {wanted.low}, which lacks security fixes up to {advisory.month}"
-        draft.warn("version-insecure", ("engine", "version"), found, f"{advisory.fixed} or newer")
+        fixed = (newest_advisory(engine.product, wanted.low, cluster=True) or advisory).fixed  # for any mode
+        draft.warn("version-insecure", ("engine", "version"), found, f"{fixed} or newer")
 
 
 def _settings(draft: Draft) -> None:

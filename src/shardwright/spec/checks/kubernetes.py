@@ -191,7 +191,9 @@ def _engine(draft: Draft, section: KubernetesSection | None) -> None:
         return
     bundled = (engine.product == Product.BUNDLED or bool(engine.bundle)) and not section.image
     if not section.image and not (bundled and section.nodes):
-        hint = "add  image: docker.io/valkey/valkey:9.1;  or  engine: bundled  and the nodes that get it by ssh"
+        hint = (
+            "add  image: docker.io/valkey/valkey:9.1  Or, without a registry, a bundle and the nodes that get it by ssh"
+        )
         draft.refuse("field-missing", ("kubernetes", "image"), "nothing", "an image of the server", hint)
     for name in ("suite", "program") if bundled else ("bundle", "suite", "program"):
         if getattr(engine, name):

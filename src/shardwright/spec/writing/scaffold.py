@@ -33,7 +33,7 @@ ABOUT_CLIENT_LIMIT = (
 VARIABLE = "SHARDWRIGHT_PASSWORD"
 _PATCHED_ENGINE = (
     'engine: {product: valkey, version: "9.1", repository: valkey} '
-    "# hosts download it from Valkey; if they can't:  engine: bundled"
+    "# hosts download it from Valkey; if they can't:  shardwright explain engines"
 )
 """The default for remote hosts: the bundled Valkey lacks security fixes."""
 _HOST = re.compile(r"(?:(?P<name>[^=@]*)=)?(?P<address>[^=@]+)(?:@(?P<zone>[^=@]*))?")

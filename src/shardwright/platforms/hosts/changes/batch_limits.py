@@ -24,6 +24,7 @@ from shardwright.platforms.hosts.changes.service_commands import start_seconds
 from shardwright.platforms.hosts.script_errors import subject
 from shardwright.platforms.hosts.state.host_questions import GATHER_SECONDS
 from shardwright.platforms.hosts.state.model import HostState
+from shardwright.platforms.hosts.state.offers import OTHER_SOURCE
 from shardwright.platforms.hosts.state.refused_changes import engine_paths
 from shardwright.platforms.hosts.takeover.script import SECONDS as TAKEOVER_SECONDS
 from shardwright.spec.model import HostSpec
@@ -98,5 +99,5 @@ def check_engine(host: HostSpec, blueprint: Blueprint, state: HostState, found: 
     raise ApplyError(
         "engine-version",
         f"{subject(host)}: {engine.server} --version: {said}; wanted {engine.product} {engine.versions}",
-        hint=f"see what the host offers: {see}; or engine: bundled",
+        hint=f"see what the host offers: {see}; or {OTHER_SOURCE}",
     )

@@ -21,6 +21,7 @@ from shardwright.platforms.hosts.repository.changes import choose, install_from_
 from shardwright.platforms.hosts.repository.channel import channel_for, companions, shell_words
 from shardwright.platforms.hosts.state.host_questions import script_text
 from shardwright.platforms.hosts.state.model import HostState, RepositoryOffer
+from shardwright.platforms.hosts.state.offers import OTHER_SOURCE
 from shardwright.ports import Shell
 from shardwright.spec.model import HostSpec
 from shardwright.spec.model.repository import Channel, Repository
@@ -77,10 +78,10 @@ def _require_support(repository: Repository, state: HostState) -> None:
     system = state.os_name or state.os_id
     if state.family not in ("debian", "redhat"):
         text = f"engine.repository works with apt and dnf, and {system} has neither"
-        raise PlanError("repository-unsupported", text, hint="remove engine.repository, or use engine: bundled")
+        raise PlanError("repository-unsupported", text, hint=f"remove engine.repository; or {OTHER_SOURCE}")
     if repository.name and oldest_series(repository.name, state.family, state.os_id) is None:
         text = f"{engine_of(repository.name).title} has no repository for {system}"
-        raise PlanError("repository-unsupported", text, hint="use Valkey's repository, or engine: bundled")
+        raise PlanError("repository-unsupported", text, hint=f"use Valkey's repository; or {OTHER_SOURCE}")
 
 
 @dataclass(frozen=True, slots=True)
@@ -134,7 +135,7 @@ class _Inquiry:
             raise PlanError(
                 "engine-not-offered",
                 f"{self.channel.url} offers {found} for this host; wanted version {wanted}",
-                hint="another engine.version or engine.repository in cluster.yml; or engine: bundled",
+                hint="another engine.version or engine.repository in cluster.yml",
             )
         return version
 

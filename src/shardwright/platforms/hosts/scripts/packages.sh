@@ -1,6 +1,8 @@
 # shellcheck shell=sh disable=SC2034,SC2154
 # Installs the engine's packages: one function for each family of systems. apply.sh, versions.sh and dnf.sh come before it.
 
+other_source='another source of the engine:  shardwright explain engines'
+
 hold_services() { # nothing that a package installs is started: only needed where no systemd honours a mask
   [ ! -d /run/systemd/system ] && [ ! -e /usr/sbin/policy-rc.d ] || return 0
   printf '#!/bin/sh\n# shardwright: temporary\nexit 101\n' >/usr/sbin/policy-rc.d && chmod 755 /usr/sbin/policy-rc.d
@@ -29,7 +31,7 @@ apt() { # <seconds> <argument>...: waits for other users of apt and dpkg, not lo
   done
   seen=$(complaints)
   refuse apt-failed "apt-get $1: ${seen:-$(printf '%s\n' "$said" | tail -n 2 | tr '\n' ' ')}" \
-    "see what apt-get $1 says on the host; or engine: bundled, which needs no repository"
+    "see what apt-get $1 says on the host; or $other_source"
 }
 
 complaints() { printf '%s\n' "$said" | grep -E '^(E|Err|W):' | grep -v 'Some index files failed' | tail -n 3 | tr '\n' ' '; }
@@ -49,7 +51,7 @@ explain_none() { # <suite> <range in words> <package>: why there is no version t
     '['*) printf '%s\n' "$failed" >&2; exit 1 ;;
     *'Failed to fetch'*)
       refuse apt-failed "apt-get update: $failed" \
-        "bring the mirror back or change /etc/apt/sources.list there; or engine: bundled, which needs no repository"
+        "bring the mirror back or change /etc/apt/sources.list there; or $other_source"
       ;;
   esac
   [ -z "$1" ] || known_suite "$1" || refuse suite-missing "no source of apt offers the suite $1" \
@@ -57,9 +59,9 @@ explain_none() { # <suite> <range in words> <package>: why there is no version t
   require_engine "$3"
   offers=$(table "$1" "$3" | awk '{ printf "%s%s", sep, $1 ($2 < 0 ? " (forbidden by a pin)" : ""); sep = ", " }')
   [ -n "$offers" ] || refuse engine-not-offered "apt has no package $3; wanted version $2" \
-    "another engine.suite or Debian release; or engine: bundled"
+    "another engine.suite or Debian release; or $other_source"
   refuse engine-not-offered "apt offers $3 $offers; wanted version $2${1:+ of the suite $1}" \
-    "another engine.version or engine.suite in cluster.yml; or engine: bundled; see: apt-cache policy $3"
+    "another engine.version or engine.suite in cluster.yml; see: apt-cache policy $3"
 }
 
 packages_debian() { # <seconds to wait for locks> <suite> <bounds> <range in words> <package>...: all of one source, so of one version
@@ -113,16 +115,16 @@ dnf_refused() { # <exit code> <command>
   seen=$(dnf_complaints)
   [ "$1" != "$locked" ] || refuse dnf-locked "$seen" "wait until that process has ended, then run again; its lock was left alone"
   refuse dnf-failed "dnf $2: ${seen:-$(printf '%s\n' "$said" | tail -n 2 | tr '\n' ' ')}" \
-    "see what dnf $2 says on the host; or engine: bundled, which needs no repository"
+    "see what dnf $2 says on the host; or $other_source"
 }
 
 explain_no_rpm() { # <package>
   offers=$(printf '%s' "${fitting:-$offered}" | tr '\n' ' ')
   [ -n "$offers" ] || [ -z "$failed" ] ||
-    refuse dnf-failed "dnf has no package $1: $failed" "repair /etc/yum.repos.d there; or engine: bundled"
+    refuse dnf-failed "dnf has no package $1: $failed" "repair /etc/yum.repos.d there; or $other_source"
   require_engine "$1"
   refuse engine-not-offered "dnf offers $1 ${offers:-in no version}${obstacle:+, kept back by its $obstacle}; wanted version $words" \
-    "another engine.version in cluster.yml; or engine: bundled; see: dnf install $1"
+    "another engine.version in cluster.yml; see: dnf install $1"
 }
 
 packages_alpine() { # <seconds> <planned version> <no stream> <bounds> <range in words> <package>...

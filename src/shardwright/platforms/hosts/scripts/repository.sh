@@ -13,8 +13,7 @@ enter_place() {
   chmod 755 "$place" && cd "$place" || exit 1
 }
 
-other_engines="Or take another engine: without engine.repository, you get the packages of the distribution; engine: bundled \
-needs no download"
+other_engines="Or use a mirror, or a bundle of your own, which needs no download:  shardwright explain engines"
 
 unreadable() { # <what> <the words of the tool>
   refuse repository-unreadable "can't read $1: ${2:-no answer in time}" \

@@ -9,12 +9,15 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from shardwright.engines import Version, VersionRange, engine_of, identify_binary
+from shardwright.engines.advisories import advisable, lacks_fixes
 from shardwright.engines.repositories import is_doubtful, oldest_series
 from shardwright.engines.systems import Release, releases_of
 from shardwright.errors import ObservationError, PlanError, SpecError
 from shardwright.platforms.hosts.blueprint.model import EngineInstall, PackageSource
 from shardwright.platforms.hosts.state.model import HostState
 
+OTHER_SOURCE = "another source of the engine:  shardwright explain engines"
+"""The last resort of a hint. It does not name the bundled engine, which may lack security fixes."""
 _COMMANDS = {
     "debian": ("apt", "apt-cache policy", "apt-get remove"),
     "redhat": ("dnf", "dnf repoquery", "dnf remove"),
@@ -61,7 +64,7 @@ def offer_refusals(who: str, engine: EngineInstall, packages: tuple[str, ...], s
         yield _no_manager(who, engine, state)
     elif obstacle == "conflict":
         text = f"{who}: dnf can't install {_wanted(engine)}: {state.offers.error}"
-        yield PlanError("dnf-failed", text, hint=f"see there: dnf install {packages[0]}; or engine: bundled")
+        yield PlanError("dnf-failed", text, hint=f"see there: dnf install {packages[0]}; or {OTHER_SOURCE}")
     elif obstacle in ("suite", "version"):
         yield _not_offered(who, engine, packages[0], state)
 
@@ -80,7 +83,7 @@ def package_downgrades(
         yield PlanError(
             "downgrades",
             f"{who}: {packages[0]} {installed} is installed, wanted {_wanted(engine)}: {coming} may not read its files",
-            hint=f"write {installed} into engine.version; or, if nothing there needs it: {remove} {' '.join(packages)}",
+            hint=f'write ">={installed}" into engine.version; or, if nothing there needs it: {remove} {" ".join(packages)}',
         )
 
 
@@ -118,7 +121,7 @@ def _no_manager(who: str, engine: EngineInstall, state: HostState) -> PlanError:
     return PlanError(
         "os-unsupported",
         f"{who}: {state.os_name} {found}, wanted {_wanted(engine)}; it has no dnf to ask for a version",
-        hint="engine: bundled needs no packages; or install dnf on the host",
+        hint=f"install dnf on the host; or {OTHER_SOURCE}",
     )
 
 
@@ -128,8 +131,8 @@ def _not_offered(who: str, engine: EngineInstall, package: str, state: HostState
     if error and not state.offers.versions:
         text = f"{who}: {manager} has no package {package}, and can't read a repository: {error}"
         if manager == "apt":
-            return PlanError("apt-failed", text, hint="repair /etc/apt/sources.list there; or engine: bundled")
-        return PlanError("dnf-failed", text, hint="repair /etc/yum.repos.d there; or engine: bundled")
+            return PlanError("apt-failed", text, hint=f"repair /etc/apt/sources.list there; or {OTHER_SOURCE}")
+        return PlanError("dnf-failed", text, hint=f"repair /etc/yum.repos.d there; or {OTHER_SOURCE}")
     failure = f"; a repository failed: {error}" if error else ""
     if state.offers.obstacle == "suite":
         hint = "add its line to /etc/apt/sources.list, or take engine.suite out of cluster.yml"
@@ -140,38 +143,38 @@ def _not_offered(who: str, engine: EngineInstall, package: str, state: HostState
     return PlanError(
         "engine-not-offered",
         f"{who}: on {state.os_name or state.os_id}, {manager} {found}; wanted {wanted}{failure}",
-        hint=f"{'; or '.join(_ways(engine, state))}; see: {see} {package}",
+        hint="; or ".join((*_ways(engine, state), f"see: {see} {package}", OTHER_SOURCE)),
     )
 
 
 def _ways(engine: EngineInstall, state: HostState) -> Iterator[str]:
-    """What would work instead, the smallest change first."""
+    """What would work instead, the smallest change first. It leaves out what is known to lack security fixes."""
     product, known = engine.product, releases_of(state.os_id, state.release[0])
     offered = [version for text in state.offers.versions if (version := _version(text))]
     builds = (state.process(pid) for pid, _ in state.origins)
     if own := next((one.binary for one in builds if one and not one.binary.startswith("/usr/bin/")), ""):
         yield f"engine: {{product: {product}, program: {own}}}, which runs there now"
     if not offered:
-        yield from (f"enable the repository with {_described(release)}" for release in _fitting(engine, state)[-1:])
+        fitting = [release for release in _fitting(engine, state) if _is_maintained(release)]
+        yield from (f"enable the repository with {_described(release)}" for release in fitting[-1:])
     if maker := _from_maker(engine, state):
         yield f"engine: {maker}, for the upstream packages"
-    if usable := [version for version in offered if engine_of(product).supports(version)]:
+    if usable := [one for one in offered if engine_of(product).supports(one) and not lacks_fixes(product, one)]:
         newest = max(usable)
         yield f'engine: {{product: {product}, version: "{newest.major}.{newest.minor}"}}'
-    others = [release for release in known if release.product != product and _is_supported(release)]
+    others = [release for release in known if release.product != product and _is_maintained(release)]
     yield from (f"engine: {release.product}, for {_described(release)}" for release in others[:1])
-    yield "engine: bundled, which needs no repository"
 
 
 def _from_maker(engine: EngineInstall, state: HostState) -> str:
     """The value of `engine` that asks the makers' repository for the wanted version; empty if that can't have it."""
-    product, wanted = engine.product, VersionRange.parse(engine.versions)
+    product, wanted = engine.product, VersionRange.parse(advisable(engine.product, engine.versions))
     oldest = oldest_series(product, state.family, state.os_id)
     fitting = [series for series in engine_of(product).series if oldest and series >= oldest and wanted.touches(series)]
     if not fitting or is_doubtful(product, state.os_id, state.release[0]):
         return ""
     by_series = product == "valkey" and wanted.touches((wanted.low.major, wanted.low.minor + 1))
-    version = "{}.{}".format(*fitting[-1]) if by_series else engine.versions
+    version = "{}.{}".format(*fitting[-1]) if by_series else wanted.text
     return f'{{product: {product}, version: "{version}", repository: {product}}}'
 
 
@@ -180,6 +183,10 @@ def _fitting(engine: EngineInstall, state: HostState) -> list[Release]:
     wanted = VersionRange.parse(engine.versions)
     own = [release for release in releases_of(state.os_id, state.release[0]) if release.product == engine.product]
     return [release for release in own if _is_supported(release) and wanted.touches(release.series)]
+
+
+def _is_maintained(release: Release) -> bool:
+    return _is_supported(release) and advisable(release.product, release.number) == release.number
 
 
 def _is_supported(release: Release) -> bool:

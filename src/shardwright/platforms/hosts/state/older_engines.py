@@ -6,6 +6,7 @@ from collections.abc import Iterable
 from typing import TypedDict
 
 from shardwright.engines import Version
+from shardwright.engines.advisories import advisable
 from shardwright.engines.snapshot_formats import format_of, is_listed
 from shardwright.errors import PlanError
 from shardwright.platforms.hosts.blueprint.model import Blueprint, BundleSource
@@ -40,12 +41,12 @@ def older_engines(hosts: Iterable[HostEngine]) -> PlanError | None:
     other = min(old, key=_format) if old else max(new, key=_format)
     if not (older := [f"{host['host']} gets {host['version']}" for host in new if _format(host) < _format(other)]):
         return None
-    major, minor = Version.parse(other["version"]).series
+    series = advisable(other["product"], "{}.{}".format(*Version.parse(other["version"]).series))
     return PlanError(
         "engine-older",
         f"{other['host']} has {other['product']} {other['version']}, and {', '.join(older)}: "
         "a server can't copy the data of such a newer one",
-        hint=f'give all hosts the same series: write  version: "{major}.{minor}"  under engine. '
+        hint=f'give all hosts the same series, with security fixes: write  version: "{series}"  under engine. '
         "For a host that lacks it, the plan then says what would work",
     )
 

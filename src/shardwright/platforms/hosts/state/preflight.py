@@ -34,7 +34,7 @@ from shardwright.platforms.hosts.state.module_files import module_refusals
 from shardwright.platforms.hosts.state.named_paths import named_path_refusals
 from shardwright.platforms.hosts.state.neighbours import neighbour_units
 from shardwright.platforms.hosts.state.noexec import noexec_refusals
-from shardwright.platforms.hosts.state.offers import offer_refusals, package_downgrades
+from shardwright.platforms.hosts.state.offers import OTHER_SOURCE, offer_refusals, package_downgrades
 from shardwright.platforms.hosts.state.refused_changes import (
     data_elsewhere,
     engine_paths,
@@ -162,7 +162,7 @@ def _system(who: str, blueprint: Blueprint, state: HostState) -> Iterator[Shardw
             f"{who}: {state.os_name or state.os_id or 'an unknown system'} "
             "is a Linux whose packages shardwright does not know "
             f"({known})",
-            hint="engine: bundled needs no packages",
+            hint=f"your own bundle or program needs no packages. Take {OTHER_SOURCE}",
         )
     elif isinstance(source, PackageSource) and (state.offers.obstacle or not engine_fits(blueprint, state)):
         yield from offer_refusals(who, blueprint.engine, packages_for(source, state), state)
@@ -343,7 +343,7 @@ def _services(who: str, host: HostSpec, blueprint: Blueprint, state: HostState) 
             yield PlanError(
                 "distribution-service-running",
                 f"{who}: {unit} runs (pid {pid}) from the package that the deploy would upgrade; that would restart it",
-                hint="upgrade the package yourself at a quiet time; or write its version under engine, or engine: bundled",
+                hint=f"upgrade the package yourself at a quiet time; or take {OTHER_SOURCE}",
             )
             continue
         yield PlanError(
