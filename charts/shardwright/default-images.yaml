@@ -1,4 +1,4 @@
-# The images of a first install whose values name none. A cluster keeps those that it has: shardwright explain helm
+# The images of a first install whose values name none. A cluster keeps its series: shardwright explain helm
 # Each needs a shell, and a tag that does not move. An engine needs all fixes in src/shardwright/engines/data/releases.toml.
 valkey: docker.io/valkey/valkey:9.1.5
 redis: docker.io/library/redis:8.6.8

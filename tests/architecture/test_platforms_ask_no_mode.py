@@ -18,6 +18,7 @@ ALLOWED = {
     "platforms/hosts/state/refused_changes.py: _layout": "it judges a change from that stored name to another",
     "platforms/hosts/state/saved_layout.py: other_mode": "it judges that change by the data of stopped servers",
     "platforms/hosts/state/saved_layout.py: other_primary_name": "it compares a field of cluster.yml with saved files",
+    "app/kubernetes/optional_roll.py: pod_roll": "some security fixes are only for cluster mode",
 }
 """The functions that ask, each with its reason."""
 

@@ -285,7 +285,7 @@ def test_a_member_that_the_namespace_refuses_gets_the_lower_limit_at_once():
     ("old", "new", "fault"),
     [
         ("maxmemory 600mb", "maxmemory 2gb", "its file has maxmemory 2147483648, under a limit of 1Gi"),
-        ("maxmemory 600mb", "maxmemory 600mb\nhash-seed seed", "valkey 8.1.4 rejects hash-seed"),
+        ("maxmemory 600mb", "maxmemory 600mb\nhash-seed seed", "valkey 8.1.40 rejects hash-seed"),
         ("\nport 6379", "\nport 6380", "its file has another port than its container"),
         ("\nport 6379", "\nport 6379\ntls-key-file /tls.key", "it lacks /tls.key"),
     ],

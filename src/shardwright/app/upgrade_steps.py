@@ -73,7 +73,7 @@ _STEPS = (
     _Step(
         "0.8.0",
         "rolling restarts",
-        lambda one: one.spec.hosts and one.spec.mode is not Mode.STANDALONE,
+        lambda one: one.spec.mode is not Mode.STANDALONE,
         "a later deploy with nothing else to do may restart the servers in turn: for a security patch of their series, "
         "or for the watcher that keeps a cut-off primary's last writes",
         "no pipeline has to change. To choose the time of such restarts:  shardwright explain patches",

@@ -6,11 +6,16 @@ import json
 import re
 import subprocess
 from base64 import b64decode
+from contextlib import suppress
+from dataclasses import replace
 from pathlib import Path
 
 import pytest
 import yaml
+from tests.kit.engines.releases import FIXED
+from tests.kit.fake_cluster.transport import Killed
 from tests.kit.fake_kubernetes.api import NAMESPACE
+from tests.kit.fake_kubernetes.controllers import ENGINES, server_of
 from tests.kit.fake_kubernetes.runs import Deployment, deployed
 from tests.kit.pods.helm import CHART, HELM, needs_helm, parent_chart
 
@@ -273,6 +278,37 @@ def test_a_removed_cluster_keeps_its_image_as_long_as_its_data(
         list(before_removal(api, "cache", with_data=with_data))
     forget(running.deployment.api, "StatefulSet", "Pod")
     assert running.loads(OPEN).kubernetes.image == image
+
+
+@pytest.mark.parametrize("restarts", [1, 3], ids=["interrupted", "finished"])
+def test_the_default_image_gets_a_patch_that_no_later_chart_takes_back(tmp_path, monkeypatch, restarts: int) -> None:
+    first, patch = (f"docker.io/valkey/valkey:{version}" for version in ("9.1.0", FIXED))
+    monkeypatch.setitem(ENGINES, first, ("valkey", "9.1.0"))
+    monkeypatch.setitem(ENGINES, patch, ("valkey", FIXED))
+    deployment = deployed("sentinel", {"kubernetes": {"image": first}})
+    reconciler, environment = Reconciler(deployment, tmp_path), deployment.environment()
+    reconciler.proves()
+
+    def reconcile() -> None:
+        chosen = reconciler.loads(OPEN).kubernetes
+        pods = replace(environment.spec.kubernetes, image=chosen.image, has_default_image=chosen.has_default_image)
+        deployment.environment = lambda *_: replace(environment, spec=replace(environment.spec, kubernetes=pods))
+        deployment.reconcile()
+
+    def deleted_pods() -> list[str]:
+        return sorted(write.name for write in deployment.api.writes if write[:2] == ("delete", "Pod"))
+
+    deployment.is_killed = lambda: restarts == 1 and bool(deleted_pods())
+    with suppress(Killed):
+        reconcile()
+    assert len(deleted_pods()) == restarts
+    deployment.is_killed = bool
+    deployment.clock.sleep(60)
+    for _ in range(2):
+        reconcile()
+        reconciler.proves()
+    assert {server_of(pod)["image"] for pod in deployment.kubernetes.members.values()} == {patch}
+    assert deleted_pods() == [*deployment.kubernetes.members]
 
 
 def test_the_stored_note_of_images_opens(new: Reconciler) -> None:

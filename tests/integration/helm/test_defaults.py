@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import os
 import re
 import shutil
 import subprocess
@@ -11,10 +12,15 @@ from pathlib import Path
 import pytest
 import redis
 import yaml
+from tests.kit.engines.releases import FIXED
+from tests.kit.pods.deployment import lost_writes
 from tests.kit.pods.helm import CHART, Release, needs_helm, release_of
 from tests.kit.pods.helm_backups import CLAIM, await_status, remove_with_data, run_job
 from tests.kit.pods.helm_release import KEYS
+from tests.kit.pods.official_images import import_posing
 from tests.kit.projects.environments import logs_in
+from tests.kit.traffic.writer import writing
+from tests.kit.waiting import wait_for
 
 pytestmark = [pytest.mark.kubernetes, pytest.mark.long, pytest.mark.timeout(1500), needs_helm]
 REGISTRY = "shardwright.invalid"
@@ -91,3 +97,37 @@ def test_the_password_and_the_image_of_the_first_install_stay(kubernetes, tool_i
         remove_with_data(release)
         helm(release, "install", first, **BACKUPS, restore={"from": "/backups"})
         assert keys(release, password) == KEYS
+
+
+def test_the_reconciler_patches_the_default_image_for_good(kubernetes, tool_image: str, tmp_path: Path) -> None:
+    variant = f"run{os.urandom(2).hex()}"  # the nodes keep the images of earlier runs
+    first = import_posing(kubernetes.lab, tmp_path, f"9.1.0-{variant}", "9.1.0")
+    chart = shutil.copytree(CHART, tmp_path / "chart")
+    defaults = chart / "default-images.yaml"
+    defaults.write_text(defaults.read_text().replace(DEFAULT, first))
+    values = {"global": {}, "interval": 10, "cluster": {"kubernetes": {"imagePullPolicy": "Never"}}}
+    with release_of(kubernetes.lab, tool_image, tmp_path) as release:
+        pods = release.pods
+        password = follow_notes(release, helm(release, "install", chart, **values))
+        await_status(release, "warnings", "ErrImageNeverPull")
+        assert release.status()["phase"] == "Proved"
+        assert images(release) == {first}
+
+        def versions() -> set[str]:
+            return {client.info("server")["valkey_version"] for client in pods.clients(password)}
+
+        patch = import_posing(kubernetes.lab, tmp_path, f"{FIXED}-{variant}", FIXED)
+        with writing(6379, password, pods.address(), pause=0.02) as writer:
+            helm(release, "upgrade", chart, **values | {"interval": 11})  # a new reconciler tries again
+            wait_for(lambda: "security fixes" not in release.status()["warnings"], "the roll", limit=400)
+            wait_for(lambda: images(release) == {patch} and release.status()["phase"] == "Proved", limit=400)
+        assert versions() == {FIXED}
+        assert "first proves the cluster as it is" in pods.kubectl("get", "events", "-ojson")
+        assert writer.failed == []
+        assert lost_writes(pods.address(), writer.acknowledged, password) == 0
+
+        servers = pods.uids()
+        release.finish(release.start("rollback", "cache", "1", "--wait", "--timeout=300s"))
+        assert images(release) == {patch}
+        assert pods.uids() == servers
+        release.uninstall()

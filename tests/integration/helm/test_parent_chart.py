@@ -165,8 +165,11 @@ def as_of_release(shop, old_chart):
 
 
 @pytest.mark.parametrize("version", ["0.4.0", "0.5.0"])
-def test_an_earlier_release_upgrades_and_rolls_back_without_a_restart(shop, version, tmp_path):
-    """No tenant may grant the Role of those charts. They ignored `global`, so their claims have another class."""
+def test_an_earlier_release_upgrades_and_rolls_back_without_an_outage(shop, version, tmp_path):
+    """No tenant may grant the Role of those charts. They ignored `global`, so their claims have another class.
+
+    Only servers with replicas may restart: a routine deploy gives them their watcher, whenever it comes.
+    """
     blue = shop("blue")
     old_chart, old_image = import_release(blue.pods.lab, tmp_path, version)
     values = {f"{alias}.image": old_image for alias in ALIASES} | {"global.storageClass": "another"}
@@ -174,10 +177,10 @@ def test_an_earlier_release_upgrades_and_rolls_back_without_a_restart(shop, vers
     before = blue.containers()
     with blue.writing():
         blue.upgrade({f"{alias}.image": blue.release.tool_image for alias in ALIASES})
-        assert blue.restarted_since(before) == set()
+        assert blue.restarted_since(before) <= {"sessions"}
         blue.helm("rollback", "blue", "1", cluster_admin=True)
     assert version in blue.pods.kubectl("exec", "deployment/blue-queue-reconciler", "--", "shardwright", "--version")
-    assert blue.restarted_since(before) == set()
+    assert blue.restarted_since(before) <= {"sessions"}
     blue.assert_keys(*ALIASES)
 
 

@@ -156,6 +156,52 @@ def test_nothing_changes_unannounced(kubernetes, tmp_path: Path, version: str) -
         assert unannounced(before, picture(), warnings_in(output), preview) == set(), preview + output
 
 
+def test_servers_of_0_7_0_get_their_watcher_by_one_roll_that_costs_no_write(kubernetes, tmp_path: Path) -> None:
+    if kubernetes.lab is None:
+        pytest.skip("the image can't be given to the nodes of a cluster that somebody else runs")
+    old = ["env", f"PYTHONPATH={check_out('0.7.0', tmp_path / 'release').parent}", str(SHARDWRIGHT)]
+    (home := tmp_path / "cache").mkdir()
+    with pods_of(kubernetes.lab, home, import_engine(kubernetes.lab, home), "watchers") as pods:
+        pods.write(("aof: false", "aof: true"))
+        with pods.start_program(old, "deploy") as process:
+            output = process.communicate(timeout=400)[0]
+        assert process.returncode == 0, output
+        with keeping_writes(pods, "cluster"):
+            assert deploy_as_previewed(pods) == set()  # it writes the new guard
+            code, output = pods.run("drift")
+            assert code == 0, output
+            assert len(deploy_as_previewed(pods)) == 6
+            assert deploy_as_previewed(pods) == set()
+        for name in ("cache-shard-1-0", "cache-shard-1-1"):
+            assert "links" in pods.shell(name, "head -n 1 /data/6379/.shardwright-running")
+
+
+@needs_helm
+def test_a_helm_release_of_0_7_0_gets_its_watchers_after_the_upgrade(kubernetes, tool_image, tmp_path: Path) -> None:
+    chart, image = import_release(kubernetes.lab, tmp_path, "0.7.0")
+    (home := tmp_path / "cache").mkdir()
+    with pods_of(kubernetes.lab, home, import_engine(kubernetes.lab, home), "helm-watchers") as pods:
+        pods.write(("aof: false", "aof: true"), MODE)
+        release = Release(pods, image)
+        release.chart = str(chart)
+        release.run("install", limit=150)
+        before = pods.uids()
+
+        def is_rolled() -> bool:
+            status = release.status()
+            return status["phase"] == "Proved" and "last writes" not in status["warnings"]
+
+        with keeping_writes(pods, "sentinel"):
+            release.chart, release.tool_image = str(CHART), tool_image
+            release.run("upgrade", interval=45)
+            assert "last writes is put off" in release.status()["warnings"]
+            assert pods.uids() == before
+            wait_for(is_rolled, "the roll", limit=400)
+        for name in ("cache-server-0", "cache-server-1"):
+            assert "links" in pods.shell(name, "head -n 1 /data/6379/.shardwright-running")
+        release.uninstall()
+
+
 @pytest.fixture(scope="module")
 def release_0_4_0(kubernetes, tool_image, tmp_path_factory) -> tuple[str, str]:
     """Its chart and its image."""

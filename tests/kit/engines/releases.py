@@ -11,9 +11,11 @@ import fcntl
 import os
 import shutil
 import subprocess
+import tomllib
 from collections.abc import Sequence
 from dataclasses import replace
 from functools import cache
+from importlib.resources import files
 from pathlib import Path
 
 import pytest
@@ -32,6 +34,9 @@ SUITES = {
 """The Debian suite for each release. All others come from conda-forge."""
 RELEASES = (("valkey", "9.1"), ("redis", "7.0"), ("valkey", "8.1"), ("redis", "8.0"), ("redis", "8.8"))
 """The releases that this project is tested with: the newest Valkey, the oldest Redis, then the others."""
+_ADVISORIES = tomllib.loads((files("shardwright.engines") / "data/releases.toml").read_text())["valkey"]["advisories"]
+FIXED = [version for row in _ADVISORIES for version in row["fixed"] if version.startswith("9.1.")][-1]
+"""The last security release of Valkey 9.1 in shardwright's table."""
 FORKED = ("redis", "7.2")
 """The release that Valkey began with. Its parser stands in for that of Valkey 7.2, which no source here offers."""
 

@@ -22,12 +22,12 @@ POLICY_TRIAL = "shardwright/policy-trial"
 CLAIM = "PersistentVolumeClaim"
 CONFIG, SECRET, TLS = "/etc/shardwright", "/etc/shardwright-secret", "/etc/shardwright-tls"
 ENGINES = {
-    "valkey/valkey:8.1": ("valkey", "8.1.4"),
-    "valkey/valkey:9.1": ("valkey", "9.1.2"),
-    "valkey/valkey:latest": ("valkey", "9.1.2"),
-    "redis:7.2": ("redis", "7.2.7"),
+    "valkey/valkey:8.1": ("valkey", "8.1.40"),
+    "valkey/valkey:9.1": ("valkey", "9.1.20"),
+    "valkey/valkey:latest": ("valkey", "9.1.20"),
+    "redis:7.2": ("redis", "7.2.70"),
 }
-"""The images that the nodes can pull, with product and version."""
+"""The images that the nodes can pull, with product and version. No security release is later, so no deploy brings one."""
 WITHOUT_SHELL = "oliver006/redis_exporter:v1.97.0"
 """Each other image of a sidecar has a shell and `_PROGRAMS`."""
 _PROGRAMS = ("/redis_exporter", "/usr/local/sbin/haproxy")
@@ -41,11 +41,15 @@ _SIDECARS = "/sidecars/etc/shardwright"
 
 @dataclass
 class Sandbox:
-    """What a kubelet has of one member. `files` are the mounted ones by path; they stay if their object is deleted."""
+    """What a kubelet has of one member. `files` are the mounted ones by path; they stay if their object is deleted.
+
+    `token` is the first line of the guard's mark `running`, if a test has set one.
+    """
 
     uid: str
     files: dict[str, str] = field(default_factory=dict)
     started: str = ""
+    token: bytes = b""
 
 
 class FakeKubernetes:
@@ -57,6 +61,7 @@ class FakeKubernetes:
         only_limit: the only limit on memory that a new pod may have, as under a LimitRange; empty for any.
         policy_delay: the seconds after which the network enforces a new NetworkPolicy; infinite for never.
         are_pods_cut_off: whether something else than a NetworkPolicy drops all packets between pods.
+        without_image: pairs of a node and an image that it can't pull.
         sandboxes: by the name of the pod.
     """
 
@@ -69,6 +74,7 @@ class FakeKubernetes:
         self.only_limit = ""
         self.policy_delay = 0.0
         self.are_pods_cut_off = False
+        self.without_image: set[tuple[str, str]] = set()
         self.sandboxes: dict[str, Sandbox] = {}
         self._volumes: dict[str, str] = {}
         for name in ("n1", "n2", "n3", "n4", "n5"):
@@ -161,6 +167,8 @@ class FakeKubernetes:
         if "sha256sum" in command[2]:
             files = self.mount(pod)
             return hashlib.sha256("".join(files.get(path, "") for path in command[4:]).encode()).hexdigest().encode()
+        if command[-1].endswith(".shardwright-running"):
+            return self.sandboxes[pod].token
         return {"reach": b"+PONG", "link-age": b"1"}.get(command[2], b"")
 
     def script(self, pod: str, text: str) -> list[str]:
@@ -265,6 +273,10 @@ class FakeKubernetes:
         placed = [one["spec"].get("nodeName") for one in self.members.values()]
         others = [one for one in api.objects["Pod"].values() if _repels(one, pod) or _repels(pod, one)]
         free = [node for node in self._working_nodes if node not in {one["spec"].get("nodeName") for one in others}]
+        required = pod["spec"].get("affinity", {}).get("nodeAffinity", {}).get(REQUIRED, {})
+        for term in required.get("nodeSelectorTerms", ()):
+            for rule in term.get("matchFields", ()):
+                free = [node for node in free if node in rule["values"]]
         if volume:
             term = api.objects["PersistentVolume"][volume]["spec"]["nodeAffinity"]["required"]["nodeSelectorTerms"][0]
             free = [node for node in free if node in term["matchExpressions"][0]["values"]]
@@ -310,6 +322,8 @@ class FakeKubernetes:
             return _status({"waiting": {"reason": "InvalidImageName", "message": "there is no such image"}})
         if POLICY_TRIAL in pod["metadata"]["labels"]:
             return _status(self._try_policy(pod))
+        if (pod["spec"]["nodeName"], container["image"]) in self.without_image:
+            return _status({"waiting": {"reason": "ErrImagePull", "message": "the mirror has no such tag"}})
         if "shardwright/module-trial" in pod["metadata"]["labels"]:
             return _status({"terminated": {"message": f"started: {_version_line(container['image'])}"}})
         if SHARD not in pod["metadata"]["labels"]:

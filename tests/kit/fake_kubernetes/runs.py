@@ -78,6 +78,7 @@ class Deployment:
         fault: may answer a request with a status code, in place of the API.
         warnings: those of all runs.
         knows_last_deploy: see `reconcile`.
+        failed_rolls: what its reconciler remembers of them.
     """
 
     def __init__(self, mode: str, edit: Mapping | None = None) -> None:
@@ -89,6 +90,7 @@ class Deployment:
         self.fault: Callable[[str, str], int | None] | None = None
         self.warnings: list[str] = []
         self.knows_last_deploy = True
+        self.failed_rolls: dict = {}
         if self.fields.get("tls"):
             self._put_certificates()
 
@@ -118,7 +120,9 @@ class Deployment:
     def deploy(self, edit: Mapping | None = None, **options: object) -> Outcome:
         return self.run(Command.DEPLOY, edit, **options)
 
-    def reconcile(self, edit: Mapping | None = None, allow: tuple[str, ...] = (), volumes=()) -> Deployed:
+    def reconcile(
+        self, edit: Mapping | None = None, allow: tuple[str, ...] = (), volumes=(), *, is_awaited: bool = False
+    ) -> Deployed:
         """`fields` count as the cluster.yml of its last deploy, unless it has lost that."""
         load = self.environment if self.knows_last_deploy else lambda: None
         repair = partial(repair_as_deployed, load, allow, no_progress, volumes)
@@ -131,6 +135,8 @@ class Deployment:
                 quiet_pods=None,
                 look_again=id,
                 repair=repair,
+                failed_rolls=self.failed_rolls,
+                is_awaited=is_awaited,
             )
 
     @contextmanager

@@ -3,6 +3,8 @@
 They follow the Dockerfiles of valkey-io/valkey-container and redis/docker-library-redis: the user 999, with the group 999
 on Debian and 1000 on Alpine; no `USER`; `/data` as the working directory; an entry point that drops root. Debian's has dash,
 bash and mawk, but no busybox or nc. Alpine's has only busybox, which is built here against musl, with Alpine's kind of nc.
+
+Their tags name the exact version, so that no deploy looks for a security patch.
 """
 
 from __future__ import annotations
@@ -15,16 +17,20 @@ import shutil
 import tarfile
 import tempfile
 from collections.abc import Iterator
+from dataclasses import replace
 from pathlib import Path
 
 import pytest
 from tests.kit.engines.modules import build_module
 from tests.kit.engines.releases import release_or_skip
+from tests.kit.engines.releases import version as version_of
 from tests.kit.kubernetes import KubernetesLab
 from tests.kit.lab import sources
 from tests.kit.lab.common import LabError, apt_get, cache_dir, install_missing, locked, run
 
 from shardwright.app.kubernetes.engine_image import build_image
+from shardwright.platforms.hosts.bundle.archive import read_manifest
+from shardwright.platforms.hosts.bundle.lookup import default_bundle
 from shardwright.platforms.kubernetes.control.images.image_libraries import needed
 from shardwright.platforms.kubernetes.oci_archive import Entry, image
 
@@ -50,7 +56,22 @@ exec "$@"
 
 def import_stand_in(lab: KubernetesLab, directory: Path, system: str) -> str:
     """Import the stand-in for ``debian`` or ``alpine`` on all nodes, with the bundled engine. Returns its name."""
-    return _import(lab, directory, system, "valkey:9.1", [*_engine()])
+    return _import(lab, directory, system, f"valkey:{_bundled_version()}", [*_engine()])
+
+
+def import_posing(lab: KubernetesLab, directory: Path, tag: str, version: str) -> str:
+    """Import Debian's stand-in under this tag. Its engine is the bundled one, but reports `version`. Returns its name."""
+    real, posed = _bundled_version().encode(), version.encode()
+    assert len(posed) == len(real), "the programs keep their size"
+    entries = []
+    for entry in _engine():
+        is_engine = entry.data is not None and "valkey" in entry.path.rpartition("/")[2]
+        entries.append(replace(entry, data=entry.data.replace(real, posed)) if is_engine else entry)
+    return _import(lab, directory, "debian", f"valkey:{tag}", entries)
+
+
+def _bundled_version() -> str:
+    return read_manifest(default_bundle()).version
 
 
 def import_redis_8(lab: KubernetesLab, directory: Path) -> str:
@@ -63,7 +84,7 @@ def import_redis_8(lab: KubernetesLab, directory: Path) -> str:
         place = f"usr/local/lib/{path.name}" if path.is_relative_to(server.parents[1]) else str(path)[1:]
         entries.append(Entry(place, 0o755, path.read_bytes()))
     entries.append(Entry(TALLY[1:], 0o755, build_module(directory / "tally.so").read_bytes()))
-    return _import(lab, directory, "debian", "redis:8.8", entries)
+    return _import(lab, directory, "debian", f"redis:{version_of(server)}", entries)
 
 
 def _import(lab: KubernetesLab, directory: Path, system: str, tag: str, engine: list[Entry]) -> str:

@@ -14,7 +14,8 @@ HOSTS = [{"name": f"h{n}", "address": f"192.0.2.{n}", "zone": f"z{n}", "instance
 ON_HOSTS = {"name": "cache", "engine": "valkey", "hosts": HOSTS}
 IN_PODS = {"name": "cache", "engine": "valkey", "platform": "kubernetes", "shards": 3, "kubernetes": {"image": "v:9"}}
 ON_NFS = {"image": "v:9", "namespace": "a", "storage": {"nfs": {"server": "nfs.example", "path": "/export"}}}
-SINCE_0_5 = ["rolling restarts", "cluster bus", "older copies", "members", "host keys"]
+ROLL = "rolling restarts"
+SINCE_0_5 = [ROLL, "cluster bus", "older copies", "members", "host keys"]
 
 
 @pytest.mark.parametrize(
@@ -41,18 +42,18 @@ def test_a_first_deploy_has_no_earlier_version():
 @pytest.mark.parametrize(
     ("version", "fields", "facts", "subjects"),
     [
-        ("0.7.0", IN_PODS | {"kubernetes": ON_NFS}, {}, ["lost volumes"]),
-        ("0.7.0", ON_HOSTS, {}, ["rolling restarts", "cluster bus"]),
-        ("0.7.0", ON_HOSTS | {"firewall": {"clients": []}}, {}, ["rolling restarts"]),
-        ("0.6.0", ON_HOSTS, {}, ["rolling restarts", "cluster bus"]),
-        ("0.6.0", ON_HOSTS | {"exporter": True}, {}, ["rolling restarts", "cluster bus", "alerts"]),
-        ("0.6.0", IN_PODS | {"exporter": {"image": "e:1"}}, {"by_chart": True}, []),
+        ("0.7.0", IN_PODS | {"kubernetes": ON_NFS}, {}, [ROLL, "lost volumes"]),
+        ("0.7.0", ON_HOSTS, {}, [ROLL, "cluster bus"]),
+        ("0.7.0", ON_HOSTS | {"firewall": {"clients": []}}, {}, [ROLL]),
+        ("0.6.0", ON_HOSTS, {}, [ROLL, "cluster bus"]),
+        ("0.6.0", ON_HOSTS | {"exporter": True}, {}, [ROLL, "cluster bus", "alerts"]),
+        ("0.6.0", IN_PODS | {"exporter": {"image": "e:1"}}, {"by_chart": True}, [ROLL]),
         ("0.5.0", ON_HOSTS, {}, SINCE_0_5),
         ("0.5.0", ON_HOSTS, {"allowed": ["starts-empty"]}, [*SINCE_0_5, "starts-empty"]),
-        ("0.5.0", IN_PODS, {"allowed": ["starts-empty"]}, ["older copies", "members"]),
-        ("0.5.0", IN_PODS, {"by_chart": True, "on_openshift": True}, ["members", "global values", "OpenShift"]),
+        ("0.5.0", IN_PODS, {"allowed": ["starts-empty"]}, [ROLL, "older copies", "members"]),
+        ("0.5.0", IN_PODS, {"by_chart": True, "on_openshift": True}, [ROLL, "members", "global values", "OpenShift"]),
         ("0.4.0 or earlier", ON_HOSTS, {}, [*SINCE_0_5, "backups"]),
-        ("0.4.0 or earlier", IN_PODS, {}, ["older copies", "members", "backups", "workingDir"]),
+        ("0.4.0 or earlier", IN_PODS, {}, [ROLL, "older copies", "members", "backups", "workingDir"]),
     ],
 )
 def test_only_the_steps_that_apply_are_said(version, fields, facts, subjects):

@@ -25,6 +25,7 @@ def test_a_whole_deploy_with_nothing_else_to_do_rolls():
         (RunFacts(may_restart=False), "may not restart"),
         (RunFacts(is_healthy=False), "not all members are healthy"),
         (RunFacts(changes_more=True), "other changes"),
+        (RunFacts(is_awaited=True), "first proves the cluster"),
     ],
 )
 def test_other_runs_leave_it_to_the_next_deploy(facts, why):

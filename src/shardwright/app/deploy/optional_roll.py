@@ -22,11 +22,11 @@ from shardwright.modes.mode import PlanPreview
 from shardwright.ports import Supervisor
 
 
-def roll_if_due(session: Session, deploy_servers: Callable[[RunContext], object]) -> None:
+def roll_if_due(session: Session, deploy_servers: Callable[[RunContext], object], *, is_awaited: bool) -> None:
     """After a proof: roll, or add to its report why not. `deploy_servers` carries out a plan, and renews the proof."""
     proof = session.proof
     assert proof is not None
-    facts = replace(_facts(session), is_healthy=proof.report.healthy and not session.down)
+    facts = replace(_facts(session), is_healthy=proof.report.healthy and not session.down, is_awaited=is_awaited)
     if (roll := _offer(session, steps_of(session.steps.phases), facts, is_preview=False)) is None:
         return
     warnings: list[Finding] = []

@@ -108,6 +108,7 @@ class Deploy:
         losing_modules: those of them whose append-only files need a module that they lose.
         files_refused: whether they can't take that configuration, whatever their restarts need; None until they are asked.
         only_servers: whether a preview has found that somebody else runs the servers.
+        is_awaited: see `RunFacts`.
     """
 
     session: Session
@@ -116,6 +117,7 @@ class Deploy:
     losing_modules: Sequence[Seat] = ()
     files_refused: bool | None = None
     only_servers: bool = False
+    is_awaited: bool = False
 
     def run(self) -> None:
         """All stages."""
@@ -446,7 +448,8 @@ class Deploy:
 
     def roll_if_due(self) -> None:
         """Restart the servers for a security patch or a safeguard, if the run has proved them and changed nothing."""
-        roll_if_due(self.session, lambda context: self.deploy_servers(context, self.session.findings()))
+        session = self.session
+        roll_if_due(session, lambda one: self.deploy_servers(one, session.findings()), is_awaited=self.is_awaited)
 
     def finish(self) -> None:
         """Do what had to wait for the proof, such as deleting emptied pods. Nothing is done without one."""

@@ -11,7 +11,7 @@ from dataclasses import dataclass, field, replace
 from shardwright.app.hosts import firewall
 from shardwright.app.hosts.run_hosts import RunHosts
 from shardwright.errors import ShardwrightError
-from shardwright.members.settings.optional_roll import RunFacts, put_off
+from shardwright.members.settings.optional_roll import WATCHER, RunFacts, put_off
 from shardwright.model.deploy_stage import DeployStage
 from shardwright.model.option_words import ENVIRONMENT
 from shardwright.model.placement import PlaceForecast
@@ -30,8 +30,6 @@ from shardwright.platforms.hosts.control.fetch_patch import ask_updates, fetch_p
 from shardwright.platforms.hosts.control.host_access import HostInspection
 from shardwright.platforms.hosts.control.supervisor import HostsSupervisor, ObservedHost
 from shardwright.platforms.hosts.repository.channel import repository_of
-
-WATCHER = "the watcher that keeps a cut-off primary's last writes"
 
 
 def host_roll(hosts: RunHosts, restarted: Collection[Seat], *, asks_hosts: bool, is_preview: bool) -> HostRoll:

@@ -24,7 +24,7 @@ from shardwright.app.sentinel_consent import check_sentinels
 from shardwright.app.session import NewSession, Session
 from shardwright.app.shared_ca import shared_ca_hazards
 from shardwright.app.sidecar_password import needs_sidecar_password
-from shardwright.app.site import AssignsVolumes, ExposesServers, Heals
+from shardwright.app.site import AssignsVolumes, ExposesServers, Heals, OffersRoll
 from shardwright.app.verbs import verb_of
 from shardwright.errors import PlanError, ShardwrightError
 from shardwright.model.consent import require_allowed
@@ -49,6 +49,7 @@ from shardwright.platforms.kubernetes.control.failures.pod_problems import silen
 from shardwright.platforms.kubernetes.control.own_objects import is_name_taken
 from shardwright.platforms.kubernetes.control.platform import KubernetesPlatform
 from shardwright.platforms.kubernetes.control.pods.watch_pods import read_pods
+from shardwright.platforms.kubernetes.control.records.kept_images import with_deployed_patch
 from shardwright.platforms.kubernetes.control.records.password_record import with_rotations
 from shardwright.platforms.kubernetes.control.records.secrets import secret_fields
 from shardwright.platforms.kubernetes.control.records.stored_ca import ca_secret, read_ca
@@ -77,7 +78,7 @@ from shardwright.server.users import UserLines
 
 if TYPE_CHECKING:
     from shardwright.app.kubernetes.disks import Volumes
-    from shardwright.app.site import DataShell, Healing, Power
+    from shardwright.app.site import DataShell, Healing, OptionalRoll, Power
     from shardwright.platforms.hosts.control.connections import Connections
     from shardwright.platforms.seed_files import SeedFiles
     from shardwright.platforms.survey_script import DiskVerb
@@ -107,7 +108,7 @@ def open_pods(
         connects = command is not Command.REMOVE  # a removal must work without certificates
         outside = Outside(api, clock, progress, server_of(environment.mode.processes).needs, previews=request.dry)
         if connects:
-            spec = with_rotations(api, outside.read(spec))
+            spec = with_deployed_patch(api, with_rotations(api, outside.read(spec)))
             if not kube.name_taken and if_allowed(lambda: is_name_taken(api, environment.spec.name)):
                 spec = replace(spec, kubernetes=replace(pods_of(spec), name_taken=True))
             spec = with_member_identity(api, spec, installs=verb.installs)
@@ -145,7 +146,7 @@ def _skip_again(session: Session) -> None:
 
 
 @dataclass
-class PodSite(AssignsVolumes, ExposesServers, Heals):
+class PodSite(AssignsVolumes, ExposesServers, Heals, OffersRoll):
     """See `Site`. It adds the servers' answers to the platform's plan.
 
     `image` is that of the bundled engine; None if `cluster.yml` names another.
@@ -435,6 +436,12 @@ class PodSite(AssignsVolumes, ExposesServers, Heals):
         from shardwright.app.kubernetes.healing import PodHealing  # only deploys need its imports
 
         return PodHealing(self.session, self.platform, self.platform.deploy.rollout)
+
+    def optional_roll(self, restarted: Collection[Seat], *, asks_hosts: bool, is_preview: bool) -> OptionalRoll:  # noqa: ARG002
+        """See `OffersRoll.optional_roll`. No registry is asked before `obtain`."""
+        from shardwright.app.kubernetes.optional_roll import pod_roll  # only deploys need its imports
+
+        return pod_roll(self.session, self.platform, restarted)
 
     def power(self) -> Power:
         """See `Site.power`."""

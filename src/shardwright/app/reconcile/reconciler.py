@@ -39,6 +39,7 @@ from shardwright.model.progress import Moment, Progress, ProgressEvent, spaced
 from shardwright.platforms.kubernetes.control.client.api import Api
 from shardwright.platforms.kubernetes.control.client.kubeconfig import login
 from shardwright.platforms.kubernetes.control.own_objects import KINDS, protect_objects
+from shardwright.platforms.kubernetes.control.platform import FailedRolls
 from shardwright.platforms.kubernetes.control.records.kept_images import note_proved_images, note_working_images
 from shardwright.platforms.kubernetes.control.records.reconciler_status import (
     ReconcilePhase,
@@ -113,6 +114,7 @@ class Reconciler:
         self._nodes = NodeWatch(self.api, self.clock, self._observer)
         self._schedule = Schedule(self.options.interval)
         self._read_at = 0.0
+        self._failed_rolls: FailedRolls = {}
         self._lapsed = threading.Event()
         file = self.options.file
         self._backups = BackupWatch(self.api, self.clock, self.cluster, file, self.vitals, self._warn_of_backups)
@@ -310,6 +312,8 @@ class Reconciler:
             quiet_pods=None if restored else pods,
             look_again=lambda seconds: self._schedule.look_again(self.clock.now() + seconds),
             repair=repair,
+            failed_rolls=self._failed_rolls,
+            is_awaited=restored or not self.vitals.ready,
         )
         self.inputs.note_deployed()
         return with_unused_values(self.api, environment, deployed)

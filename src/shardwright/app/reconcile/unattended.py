@@ -30,7 +30,7 @@ from shardwright.model.run import Command
 from shardwright.model.secret import Secret
 from shardwright.platforms.kubernetes.control.client.api import Api
 from shardwright.platforms.kubernetes.control.failures.pod_problems import silent_pods
-from shardwright.platforms.kubernetes.control.platform import KubernetesPlatform
+from shardwright.platforms.kubernetes.control.platform import FailedRolls, KubernetesPlatform
 from shardwright.platforms.kubernetes.control.pods.watch_pods import read_pods
 from shardwright.platforms.kubernetes.control.records.secrets import deployed_users
 from shardwright.platforms.kubernetes.control.storage.volumes import read_claims
@@ -66,6 +66,8 @@ def deploy_unattended(
     quiet_pods: Collection[str] | None,
     look_again: Callable[[float], object],
     repair: Callable[[ShardwrightError], object],
+    failed_rolls: FailedRolls,
+    is_awaited: bool,
 ) -> Deployed:
     """Run a deploy that also spreads the primaries evenly. It writes no reports.
 
@@ -77,6 +79,8 @@ def deploy_unattended(
         quiet_pods: the IDs of the running pods that were quiet long enough; None to deploy whatever they do.
         look_again: asks for another deploy after so many seconds, so that this one holds up no repair meanwhile.
         repair: is called with an error after which this spec can't make the repairs: see `repair_as_deployed`.
+        failed_rolls: those of earlier deploys. This one adds its own.
+        is_awaited: see `RunFacts`.
 
     Raises:
         ShardwrightError: the deploy was refused, or has failed.
@@ -85,8 +89,10 @@ def deploy_unattended(
     deploy = None
     try:
         with _opened(environment, allowed, progress, volumes) as deploy:
-            deploy.quiet_pods, deploy.look_again = quiet_pods, look_again
+            deploy.quiet_pods, deploy.look_again, deploy.is_awaited = quiet_pods, look_again, is_awaited
             session, api = deploy.session, deploy.api
+            assert isinstance(session.platform, KubernetesPlatform)
+            session.platform.failed_rolls = failed_rolls
             report = run_stages(session, (lambda _: deploy.run(),)).report
             assert report is not None
             changes = (*(text for _, text in session.platform.changes()), *session.steps.words)

@@ -14,6 +14,8 @@ from dataclasses import dataclass
 from shardwright.model.plan import Hazard
 from shardwright.model.report import Finding, Severity
 
+WATCHER = "the watcher that keeps a cut-off primary's last writes"
+
 
 @dataclass(frozen=True, slots=True)
 class RunFacts:
@@ -26,6 +28,7 @@ class RunFacts:
         may_restart: False if the user has forbidden restarts.
         is_healthy: whether all members run, and nothing is wrong with them.
         changes_more: whether the run changes anything else.
+        is_awaited: whether a reconciler becomes Ready only with this run. Helm may give up, and roll back, meanwhile.
         hazards: those of the roll's own plan, whether they are allowed or not.
         failure: why the patch can't be had, or why the roll has no plan, in words; empty if nothing says so.
     """
@@ -36,6 +39,7 @@ class RunFacts:
     may_restart: bool = True
     is_healthy: bool = True
     changes_more: bool = False
+    is_awaited: bool = False
     hazards: Sequence[Hazard] = ()
     failure: str = ""
 
@@ -60,6 +64,8 @@ def obstacle(facts: RunFacts) -> str:
         return "not all members are healthy"
     if facts.changes_more:
         return "this run has other changes"
+    if facts.is_awaited:
+        return "the reconciler first proves the cluster as it is"
     return ""
 
 

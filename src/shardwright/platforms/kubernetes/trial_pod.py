@@ -124,6 +124,16 @@ def image_set(
     return manifest
 
 
+def only_on_node(template: Object, node: str) -> dict[str, Any]:
+    """The template of pods that run on this node or nowhere. What else it demands of nodes still holds."""
+    bound = deepcopy(dict(template))
+    affinity = bound["spec"].setdefault("affinity", {}).setdefault("nodeAffinity", {})
+    required = affinity.setdefault("requiredDuringSchedulingIgnoredDuringExecution", {"nodeSelectorTerms": [{}]})
+    for term in required["nodeSelectorTerms"]:
+        term.setdefault("matchFields", []).append({"key": "metadata.name", "operator": "In", "values": [node]})
+    return bound
+
+
 def waiting_set(spec: ClusterSpec, name: str, template: Mapping[str, Any], architecture: str) -> dict[str, Any]:
     """Like `trial_set`, with a small pod that only waits, on a node of this architecture."""
     fields = {

@@ -495,6 +495,8 @@ class KubernetesSpec:
         retire_after: the same for members that wait for their local volumes on a drained node.
         cluster_domain: what the full DNS names of Services end with.
         name_taken: whether somebody else's Secret has the cluster's name, so that ours needs another.
+        has_default_image: whether the chart has chosen `image`, because its values name none.
+        patch_of: if `image` is a security patch that a run has chosen, what it stands in for: ``9.1``, ``9`` or ``latest``.
     """
 
     image: str
@@ -532,6 +534,8 @@ class KubernetesSpec:
     retire_after: int = 0
     cluster_domain: str = "cluster.local"
     name_taken: bool = False
+    has_default_image: bool = False
+    patch_of: str = ""
 
     @property
     def security_context(self) -> dict[str, Any]:

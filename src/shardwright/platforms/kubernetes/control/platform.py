@@ -83,6 +83,8 @@ from shardwright.server.host_drift import HostDrift
 from shardwright.spec.model import Access, ClusterSpec
 from shardwright.spec.text.yaml_lines import read_yaml
 
+FailedRolls = dict[str, tuple[float, str]]
+
 
 @dataclass
 class KubernetesPlatform:
@@ -109,6 +111,7 @@ class KubernetesPlatform:
         skips: the pods that the run goes on without.
         journal: what the run has done.
         deploy: the result of the last `plan`; None if the run has made none.
+        failed_rolls: for each optional roll, when to try it again, and why it has failed. A reconciler hands it on.
     """
 
     spec: ClusterSpec
@@ -131,6 +134,7 @@ class KubernetesPlatform:
     skips: Skips = field(default_factory=Skips)
     journal: Journal = field(default_factory=Journal)
     deploy: RolloutRun | None = None
+    failed_rolls: FailedRolls = field(default_factory=dict)
     # See `Platform`. No probes run inside pods, no pod's files are left out, and each change is confirmed.
     prober, left_out, unsure = None, (), False
 

@@ -1,7 +1,8 @@
-"""Keeps the images of a Helm release whose values name none. The chart's defaults count only for a first install.
+"""Keeps the images of a Helm release whose values name none, and the security patches that runs have brought.
 
-So a new chart restarts no server, and changes no engine's series. An annotation of the status has the last images that
-worked, for when the StatefulSets don't tell: after a removal, or in the rollback of an upgrade that has not finished.
+The chart's defaults count only for a first install, so a new chart changes no engine's series. An annotation of the status
+has the last images that worked, for when the StatefulSets don't tell: after a removal, or in the rollback of an upgrade
+that has not finished.
 """
 
 from __future__ import annotations
@@ -10,10 +11,12 @@ import json
 from collections.abc import Collection, Mapping
 from dataclasses import replace
 
-from shardwright.platforms.kubernetes.control.client.api import Api, Object
+from shardwright.platforms.kubernetes.control.client.api import Api, Object, if_allowed
 from shardwright.platforms.kubernetes.control.own_objects import read_objects
 from shardwright.platforms.kubernetes.control.records.reconciler_status import IMAGES, status_name
 from shardwright.platforms.kubernetes.image_change import product_of_image
+from shardwright.platforms.kubernetes.ownership import MARK
+from shardwright.platforms.kubernetes.patched_images import follows_registry, is_open, with_kept_patch
 from shardwright.platforms.kubernetes.pod_names import pods_of
 from shardwright.platforms.kubernetes.template_changes import containers_of
 from shardwright.spec.model import ClusterSpec
@@ -37,8 +40,8 @@ def with_kept_images(spec: ClusterSpec, fields: Collection[str], deployed: Mappi
     kept = {field: image for field, image in deployed.items() if field in fields}
     # Another product is the user's wish. The deploy then asks, or refuses.
     if ENGINE in kept and product_of_image(kept[ENGINE]) in ("", spec.engine.product):
-        pods = pods_of(spec)
-        spec = replace(spec, kubernetes=replace(pods, image=_in_registry_of(pods.image, kept[ENGINE])))
+        image = _in_registry_of(pods_of(spec).image, kept[ENGINE])
+        spec = replace(spec, kubernetes=replace(pods_of(spec), image=image, has_default_image=True))
     if EXPORTER in kept and spec.exporter is not None:
         spec = replace(
             spec, exporter=replace(spec.exporter, image=_in_registry_of(spec.exporter.image, kept[EXPORTER]))
@@ -46,6 +49,15 @@ def with_kept_images(spec: ClusterSpec, fields: Collection[str], deployed: Mappi
     if HAPROXY in kept and spec.haproxy is not None:
         spec = replace(spec, haproxy=replace(spec.haproxy, image=_in_registry_of(spec.haproxy.image, kept[HAPROXY])))
     return spec
+
+
+def with_deployed_patch(api: Api, spec: ClusterSpec) -> ClusterSpec:
+    """See `with_kept_patch`. A run that may not list StatefulSets writes none, so it needs no patch."""
+    if not is_open(spec) or follows_registry(spec):
+        return spec
+    sets = if_allowed(lambda: api.objects("StatefulSet", f"{MARK}={spec.name}"))
+    pods = if_allowed(lambda: read_objects(api, "Pod", spec.name))
+    return with_kept_patch(spec, sets or (), pods or ())
 
 
 def note_working_images(api: Api, cluster: str) -> None:

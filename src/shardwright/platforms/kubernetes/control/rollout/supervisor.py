@@ -58,6 +58,7 @@ class PodSupervisor:
         places: the addresses that the servers announce. A server only gets a new address when it starts.
         coming: in a preview, the result of `coming_restarts`.
         deploy: the rollout that the restarts belong to; None if the run has none.
+        renewed: why pods restart although nothing in `cluster.yml` asks for that, by their IDs.
     """
 
     api: Api
@@ -67,6 +68,7 @@ class PodSupervisor:
     places: Places
     coming: Mapping[str, str] = field(default_factory=dict)
     deploy: RolloutRun | None = None
+    renewed: Mapping[str, str] = field(default_factory=dict)
     _last_wave: Collection[str] = ()
 
     def started(self) -> Mapping[Seat, StartState]:
@@ -97,6 +99,7 @@ class PodSupervisor:
             is_old = reason == OLD_TEMPLATE
             if is_old and not pod.has_image(image):  # `replaced` says more
                 reason = ""
+            reason = reason or self.renewed.get(pod.uid, "")
             if pod.serverless:
                 found[main_process(Seat(pod.name, pod.node))] = StartState(
                     pid=0, replaced=not pod.has_image(image), rewritten=True, reason=reason or stale.get(pod.name, "")

@@ -2,7 +2,7 @@
 
 The engine's image is tried only for a server without a replica. Elsewhere, the first replica that restarts is the trial.
 Sidecars are tried everywhere. A namespace without room for the pod gets a warning, because a refusal would block each of
-its upgrades.
+its upgrades. A rolling restart that nobody has asked for is stricter: see `engine_on_node`.
 """
 
 from __future__ import annotations
@@ -11,7 +11,7 @@ import re
 import shlex
 from base64 import b64decode
 from collections import Counter
-from collections.abc import Collection, Sequence
+from collections.abc import Callable, Collection, Sequence
 from contextlib import ExitStack
 from typing import Any
 from uuid import uuid4
@@ -45,6 +45,7 @@ from shardwright.platforms.kubernetes.trial_pod import (
     STARTED,
     TriedSidecar,
     image_set,
+    only_on_node,
     trial_name,
     trial_result,
     trial_set,
@@ -65,6 +66,12 @@ _CORRECT = "correct the image in cluster.yml"
 
 class _NoRoom(Exception):
     """The trial's pod was not created, or has found no node."""
+
+
+class _Unusable(ApplyError):
+    """An image has failed its trial."""
+
+    why = ""
 
 
 def try_images(api: Api, clock: Clock, rollout: Rollout, progress: Progress) -> tuple[Finding, ...]:
@@ -113,6 +120,24 @@ def try_images(api: Api, clock: Clock, rollout: Rollout, progress: Progress) -> 
                     _judge_sidecar(sidecar, trial_result(trial, sidecar.section))
             break  # all shards have the same images
     return ()
+
+
+def engine_on_node(
+    api: Api, clock: Clock, spec: ClusterSpec, template: Object, node: str, meanwhile: Callable[[], object]
+) -> tuple[str, Version] | str:
+    """Product and version of the server that this node starts from the template; or why it starts none, in words.
+
+    The first pull that fails ends the trial. `meanwhile` is called at each look, and may end it by an error.
+    """
+    end_trials(api, spec.name, _prefix(spec))
+    try:
+        trial = _run_images(api, clock, spec, only_on_node(template, node), (), (), node, 0.0, meanwhile)
+    except _NoRoom as obstacle:
+        return f"a trial pod does not run on node {node}: {obstacle}"
+    except _Unusable as failure:
+        return failure.why
+    result = trial_result(trial)
+    return identify_binary(result) if result.startswith(STARTED) else f"it starts no server on node {node}: {result}"
 
 
 def _programs(spec: ClusterSpec) -> dict[str, str]:
@@ -165,6 +190,8 @@ def _run_images(
     images: Sequence[str],
     sidecars: Sequence[TriedSidecar],
     node: str,
+    patience: float = PULL_PATIENCE,
+    meanwhile: Callable[[], object] = tuple,
 ) -> Object:
     """Returns the pod of the trial, when all its containers have a result."""
     obstacles = []
@@ -174,7 +201,8 @@ def _run_images(
         manifest = image_set(spec, name, template, images, node, resources, sidecars)
         try:
             with running_trial(api, manifest) as owner:
-                return _await_images(api, clock, spec, name, owner, [SERVER, *(one.section for one in sidecars)])
+                tried = [SERVER, *(one.section for one in sidecars)]
+                return _await_images(api, clock, spec, name, owner, tried, patience, meanwhile)
         except (Status, _NoRoom) as obstacle:
             obstacles.append(str(obstacle))
     if any(image in obstacles[0] for image in images):  # a policy would turn down the server's pod, too
@@ -182,10 +210,20 @@ def _run_images(
     raise _NoRoom(obstacles[0])
 
 
-def _await_images(api: Api, clock: Clock, spec: ClusterSpec, name: str, owner: str, tried: Collection[str]) -> Object:
+def _await_images(
+    api: Api,
+    clock: Clock,
+    spec: ClusterSpec,
+    name: str,
+    owner: str,
+    tried: Collection[str],
+    patience: float,
+    meanwhile: Callable[[], object],
+) -> Object:
     wait = Wait(clock, 2 * START_LIMIT, pause=0.3, longest_pause=1.0)
     pod = None
     for found in watch_trial(api, wait, spec.name, owner):
+        meanwhile()
         if found is None:
             events = api.objects("Event", fieldSelector=f"involvedObject.name={name},reason=FailedCreate")
             if events:
@@ -196,7 +234,7 @@ def _await_images(api: Api, clock: Clock, spec: ClusterSpec, name: str, owner: s
         for container in containers:
             waiting = container["state"].get("waiting") or {}
             reason, words = waiting.get("reason", ""), waiting.get("message", "")
-            if "Image" in reason and (reason in HOPELESS or wait.waited > PULL_PATIENCE):
+            if "Image" in reason and (reason in HOPELESS or wait.waited >= patience):
                 hint = f"{_CORRECT}; or {remedy(reason, words, api.namespace, pod.name)}"
                 raise _unusable(f"{reason}: {words}, on node {pod.node}", hint)
         are_pulled = all(container.get("imageID") or container["name"] in tried for container in containers)
@@ -254,7 +292,9 @@ def engine_in(api: Api, pod: str, server: str) -> tuple[str, Version] | None:
 
 
 def _unusable(why: str, hint: str) -> ApplyError:
-    return ApplyError("image-unusable", f"a new image has failed its trial, so no server was stopped: {why}", hint=hint)
+    error = _Unusable("image-unusable", f"a new image has failed its trial, so no server was stopped: {why}", hint=hint)
+    error.why = why
+    return error
 
 
 def _prefix(spec: ClusterSpec) -> str:
