@@ -20,6 +20,7 @@ from typing import TYPE_CHECKING
 from shardwright.adapters.dns import look_up
 from shardwright.app.inventory_hosts import HostFinder, Origin
 from shardwright.errors import Problem, SpecError
+from shardwright.members.settings.server_configuration import is_loopback
 from shardwright.model.certificates import Certificates
 from shardwright.model.endpoint import Endpoint
 from shardwright.model.option_words import CHART_MOUNT, UNSAVED, for_environment, for_pods, place_of, with_secrets
@@ -131,6 +132,13 @@ class Environment:
     def declares_addresses(self) -> bool:
         """Whether the addresses are known before the servers exist. Somebody else's server may then listen there."""
         return self.places is None
+
+    @property
+    def has_bus_between_hosts(self) -> bool:
+        """Whether this is a cluster on several hosts, so that its bus may pass their filters."""
+        if not self.spec.mode.sharded or not self.declares_addresses:
+            return False
+        return len({host.announced for host in self.spec.hosts if not is_loopback(host.announced)}) > 1
 
     @property
     def place(self) -> str:

@@ -19,6 +19,7 @@ from shardwright.model.progress import ProgressEvent
 from shardwright.model.run import Command
 from shardwright.platforms.hosts.platform import HostsPlatform
 from shardwright.platforms.platform import Platform
+from shardwright.ports import Shell
 from shardwright.spec.model import Transport
 
 
@@ -54,7 +55,16 @@ def open_session(environment: Environment, request: Request, front_end: FrontEnd
         with _open_over_ssh(environment, request, front_end, lock=lock) as session:
             yield session
     else:
-        yield new_session(_completed_by_servers(environment, request, new_session, HostsPlatform()), HostsPlatform())
+        platform = HostsPlatform(open_shell=partial(_open_shell, environment))
+        yield new_session(_completed_by_servers(environment, request, new_session, platform), platform)
+
+
+@contextmanager
+def _open_shell(environment: Environment) -> Iterator[Shell]:
+    from shardwright.app.hosts.hosts_over_ssh import host_access
+
+    with host_access(environment) as access:
+        yield access.shell
 
 
 @contextmanager
@@ -83,7 +93,7 @@ def _open_over_ssh(environment: Environment, request: Request, front_end: FrontE
             progress=front_end.progress,
             down=lambda: session.down,
         )
-        session: Session = new_session(environment, platform)
+        session: Session = new_session(environment, replace(platform, open_shell=partial(_open_shell, environment)))
         yield session
 
 

@@ -182,6 +182,17 @@ class SwitchesBus(Protocol):
 
 
 @runtime_checkable
+class FiltersBus(Protocol):
+    """A site on which each machine has its own list of the members that may reach the cluster bus."""
+
+    def admit_members(self) -> None:
+        """Add the new members to these lists."""
+
+    def try_filters(self, *, goes_on: bool) -> None:
+        """Try the filters that `prepare` would set. With `goes_on`, a default one that breaks a link is only left out."""
+
+
+@runtime_checkable
 class ExposesServers(Protocol):
     """A site whose servers may have other addresses for clients outside the platform."""
 

@@ -7,7 +7,7 @@ from dataclasses import replace
 import pytest
 from tests.kit.fake_cluster.shell import FakeShell
 from tests.kit.projects import specs
-from tests.unit.hosts.conftest import seen
+from tests.unit.hosts.firewalls import LISTING, STRANGER, TAG, host_with
 
 from shardwright.errors import ApplyError
 from shardwright.model.placement import PlaceForecast
@@ -26,45 +26,12 @@ from shardwright.spec.model.firewall import FirewallSpec
 
 SPEC = replace(specs.lab(), firewall=FirewallSpec(clients=("192.0.2.0/24",)))
 BLUEPRINT = specs.blueprint_of(SPEC)
-HOST, RULES, TAG = SPEC.hosts[0], BLUEPRINT.firewall, f"shardwright-{SPEC.name}"
-STRANGER = "198.51.100.7"
+HOST, RULES = SPEC.hosts[0], BLUEPRINT.firewall
 
 RECORD = (
     '# rules 1 {"client_ports": [6379, 6380], "metrics_ports": [], "bus_ports": [16379], '
     '"members": ["10.0.0.2", "10.0.0.10"], "clients": ["192.0.2.0/24", "2001:db8::/32"], "metrics": []}'
 )
-LISTING = """\
-table inet shardwright-a {
-	chain input {
-		type filter hook input priority filter; policy accept;
-		iif "lo" return
-		tcp dport 16379 jump members
-		tcp dport { 6379, 6380 } jump clients
-	}
-
-	chain members {
-		ip saddr { 10.0.0.10, 10.0.0.2 } return
-		drop
-	}
-
-	chain clients {
-		ip saddr 192.0.2.0/24 return
-		ip6 saddr 2001:db8::/32 return
-		goto members
-	}
-
-	chain metrics {
-		goto clients
-	}
-}
-"""
-
-
-def host_with(loaded: Rules | None = None, **fields):
-    """A host on which the table for `loaded` is in force."""
-    listing = table.table_text(TAG, loaded).splitlines()[4:] if loaded else ()
-    firewall = FirewallState(**{"has_nft": True, "table": tuple(listing), "recorded": loaded} | fields)
-    return seen("bare-debian-12", firewall=firewall)
 
 
 def test_the_record_of_format_1_is_read() -> None:

@@ -34,6 +34,7 @@ def refusal_of_edit(session: Session) -> ShardwrightError | None:
         session.site.inspect()
         refuse_down_members(session)
         whole.survey()
+        whole.check_joins()
         whole.check_running_servers()
     except ShardwrightError as refusal:
         return refusal
@@ -52,6 +53,11 @@ class FirstPart(Deploy):
     @property
     def knows_options(self) -> bool:
         """False: each part has its own consents."""
+        return False
+
+    @property
+    def changes_hosts_itself(self) -> bool:
+        """False: see `prepare_site`."""
         return False
 
     def check_running_servers(self) -> None:
@@ -109,6 +115,7 @@ class LastPart(Deploy):
         site = hosts_of(self.session)
         skip_down_members(self.session)
         site.look()
+        self.check_joins()
         for host in site.included:  # an earlier task has written the rest of the files
             site.pending.hold_back(host, host.wanted().changes)
         starts = site.platform.supervisor.started() if site.platform.supervisor is not None else {}

@@ -13,6 +13,7 @@ from shardwright.members.replication.control.blocked_servers import refuse_block
 from shardwright.model.consent import missing_consent
 from shardwright.model.hazard_kind import HazardKind
 from shardwright.model.option_words import ENVIRONMENT
+from shardwright.model.plan import Meet
 from shardwright.model.refusals import collected
 from shardwright.model.seat import Seat
 from shardwright.modes.mode import PlanPreview
@@ -62,6 +63,16 @@ def awaits_servers(session: Session, error: ShardwrightError) -> bool:
     if isinstance(error, ServersSilent) and any(error.unreached.intersection(place.running) for place in places):
         return False
     return error.code in _NOT_STARTED and any(place.changes for place in places)
+
+
+def meeting_hosts(session: Session) -> set[str]:
+    """The hosts whose servers the plan introduces to others. While there is no plan, those of all shards may be."""
+    try:
+        with session.context() as context:
+            steps = session.mode.preview_plan(replace(context, supervisor=None, guarded=False, deep=False)).made.steps
+    except ShardwrightError:
+        return {seat.host for seat in session.environment.servers.nodes}
+    return {seat.host for step in steps if isinstance(step, Meet) for seat in (step.node, step.peer)}
 
 
 def check_left_out(session: Session) -> None:

@@ -31,7 +31,7 @@ from shardwright.app.health.proof import prove
 from shardwright.app.preview import Preview, memories_of
 from shardwright.app.session import Session
 from shardwright.app.sidecar_password import refuse_unread_hosts
-from shardwright.app.site import Healing, Heals, KeepsDisks, SwitchesBus
+from shardwright.app.site import FiltersBus, Healing, Heals, KeepsDisks, SwitchesBus
 from shardwright.errors import PlanError, ServersSilent, ShardwrightError, merged
 from shardwright.members.replication.recovery import Recovery
 from shardwright.members.run_context import RunContext
@@ -164,6 +164,7 @@ class Deploy:
             _Stage(self.inspect, self._preview_inspection),
             _Stage(self.check_empty_start, self._preview_empty_start),
             _Stage.check(self.check_saved_plan),
+            _Stage.check(self.check_joins),
             _Stage.check(self.announce_upgrade),
             _Stage(self.replace_lost_members, self._preview_lost_members),
             _Stage(self.restore_addresses),
@@ -176,6 +177,7 @@ class Deploy:
     def _applying_stages(self) -> tuple[_Stage, ...]:
         return (
             _Stage.check(self.survey),
+            _Stage.check(self.check_joins),
             _Stage(self.recovery.promote_first, self.check_saved_plan),
         )
 
@@ -279,6 +281,14 @@ class Deploy:
             session.find_servers()
             with session.context() as context:
                 session.mode.check_saved_plan(context, self.saved_plan)
+
+    def check_joins(self) -> None:
+        """Refuse to add an address that a member may not admit, if the run can't change that member's filter."""
+        session = self.session
+        if session.environment.has_bus_between_hosts and (session.installed is None or session.platform.left_out):
+            from shardwright.app.hosts.joins import refuse_unadmitted  # `apply` rarely needs its imports
+
+            refuse_unadmitted(session, partial(server_plan.meeting_hosts, session))
 
     def announce_upgrade(self) -> None:
         """Say what changes because another shardwright has deployed last."""
@@ -395,8 +405,14 @@ class Deploy:
 
     def prepare(self) -> None:
         """Install the engine, write the configuration, and start the servers. The newest copy of each shard leads."""
+        site = self.session.site
+        if isinstance(site, FiltersBus):
+            with self._rescuing():
+                site.admit_members()  # a promotion needs the votes of new members, too
         self.recovery.promote_first()
         with self._rescuing():
+            if isinstance(site, FiltersBus):
+                site.try_filters(goes_on=self.changes_hosts_itself)
             self.prepare_site(self.recovery.before_start)
         self.session.enter(DeployStage.FORM)
 
@@ -498,6 +514,11 @@ class Deploy:
     @property
     def knows_options(self) -> bool:
         """Whether `install` gets the same options as `converge`."""
+        return True
+
+    @property
+    def changes_hosts_itself(self) -> bool:
+        """Whether `prepare_site` writes the files. Otherwise, later tasks do, which know nothing of this run."""
         return True
 
     def deploy_servers(self, context: RunContext, findings: Sequence[Finding]) -> None:

@@ -10,6 +10,7 @@ from pathlib import Path
 from shardwright.app.data_safety.files_aside import report_files_aside
 from shardwright.app.data_safety.missing_keys import with_missing_keys
 from shardwright.app.down_members import with_down_members
+from shardwright.app.health.bus_links import link_findings
 from shardwright.app.health.silence_causes import with_silence_causes
 from shardwright.app.health.slow_or_full import with_causes, with_full_servers_explained
 from shardwright.app.health.unfinished_runs import with_unfinished_run_first
@@ -44,6 +45,7 @@ def prove(
     `causes`: whether to say why servers are slow or full.
     """
     findings = (*result.report.findings, *session.platform.client_findings(result.report, wait=True))
+    findings += (*link_findings(session, replace(result.report, findings=findings)),)
     if isinstance(session.installed, ExposesServers):
         findings += session.installed.outside_findings(replace(result.report, findings=findings))
     # A deploy to hosts has surveyed the copies if a server keeps files.

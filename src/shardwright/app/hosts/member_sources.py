@@ -18,9 +18,9 @@ from shardwright.platforms.hosts.control.host_access import HostInspection
 from shardwright.platforms.hosts.firewall import changes
 
 
-def admit(hosts: RunHosts) -> list[str]:
-    """Add these addresses to the tables. The servers must run. Returns the names of the hosts that got new rules."""
-    missing = _missing_sources(hosts)
+def admit(hosts: RunHosts, targets: Sequence[HostInspection]) -> list[str]:
+    """Add these addresses to the tables of the `targets` whose servers run. Returns the names of those with new rules."""
+    missing = _missing_sources(hosts, targets)
     hosts.change("Admit members", lambda host: _changes(host, missing.get(host.spec.name, {})))
     run_parallel(hosts.access.look, [host for host in hosts.included if host.spec.name in missing])
     return list(missing)
@@ -28,7 +28,7 @@ def admit(hosts: RunHosts) -> list[str]:
 
 def announced(hosts: RunHosts, places: Sequence[PlaceForecast]) -> list[PlaceForecast]:
     """For a preview: the forecasts with the changes of `admit`, as far as servers run and can be asked."""
-    missing = _missing_sources(hosts)
+    missing = _missing_sources(hosts, hosts.included)
     texts = {
         host.spec.name: [change.text for change in _changes(host, missing.get(host.spec.name, {}))]
         for host in hosts.included
@@ -42,10 +42,10 @@ def _changes(host: HostInspection, sources: dict[str, str]) -> list[Change]:
     return [Change(Stage.FIREWALL, *changes.admission(*host.blueprint_and_state, sources))]
 
 
-def _missing_sources(hosts: RunHosts) -> dict[str, dict[str, str]]:
+def _missing_sources(hosts: RunHosts, asked: Sequence[HostInspection]) -> dict[str, dict[str, str]]:
     """By the name of a host: the members that its rules don't admit, each with the address that it sees of them."""
     seen = [host for host in hosts.included if host.seen is not None]
-    unlinked = {host.spec.name: changes.unlinked_hosts(*host.blueprint_and_state) for host in seen if _can_ask(host)}
+    unlinked = {host.spec.name: changes.unlinked_hosts(*host.blueprint_and_state) for host in asked if _can_ask(host)}
 
     def ask(source: HostInspection) -> dict[str, str]:
         targets = [host for host in seen if source.spec.name in unlinked.get(host.spec.name, ())]
@@ -64,5 +64,5 @@ def _missing_sources(hosts: RunHosts) -> dict[str, dict[str, str]]:
 
 
 def _can_ask(host: HostInspection) -> bool:
-    rules = host.blueprint_and_state[0].firewall
+    rules = host.seen[0].firewall if host.seen is not None else None
     return rules is not None and rules.is_bus_only

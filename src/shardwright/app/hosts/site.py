@@ -16,6 +16,7 @@ from shardwright.app.hosts import (
     catch_up,
     check_passwords,
     firewall,
+    joins,
     member_sources,
     new_cluster_bus,
     nodes_conf_copies,
@@ -34,7 +35,7 @@ from shardwright.app.hosts.unknown_ca import unknown_ca
 from shardwright.app.job import Job
 from shardwright.app.session import NewSession
 from shardwright.app.shared_ca import shared_ca_hazards
-from shardwright.app.site import KeepsDisks, KeepsLook, OffersRoll, OptionalRoll, StartsServers, SwitchesBus
+from shardwright.app.site import FiltersBus, KeepsDisks, KeepsLook, OffersRoll, OptionalRoll, StartsServers, SwitchesBus
 from shardwright.errors import ObservationError, ShardwrightError, merged
 from shardwright.model.consent import missing_consent
 from shardwright.model.deploy_stage import DeployStage
@@ -166,7 +167,7 @@ def open_hosts(
         yield HostSite(environment, front_end, connections, new_session, lock=lock)
 
 
-class HostSite(RunHosts, KeepsDisks, KeepsLook, OffersRoll, StartsServers, SwitchesBus):
+class HostSite(RunHosts, FiltersBus, KeepsDisks, KeepsLook, OffersRoll, StartsServers, SwitchesBus):
     """See `Site`.
 
     Attributes:
@@ -415,7 +416,7 @@ class HostSite(RunHosts, KeepsDisks, KeepsLook, OffersRoll, StartsServers, Switc
         if waiting := awaits_program(*host.blueprint_and_state):  # first: it affects clients, and long lists are cut
             changes.insert(0, f"restart {', '.join(waiting)} with the new program at the end, one host at a time")
         changes[:0] = takeover.announcements(host)
-        changes += firewall.later_changes(*host.blueprint_and_state)
+        changes += firewall.later_changes(*host.blueprint_and_state, allow)
         warnings = [f"{text} [{code}]" for text, code in host.warnings.items()]
         warnings += [f"unless your earlier steps change that, the run stops: {e.message} [{e.code}]" for e in doubts]
         running = tuple(seat.name for seat in check_passwords.running_seats([host], self.session.environment.servers))
@@ -537,6 +538,14 @@ class HostSite(RunHosts, KeepsDisks, KeepsLook, OffersRoll, StartsServers, Switc
         """See `Site.accept_logins`."""
         self._reached().change(Interim.LOGINS.value, lambda host: user_changes(*host.blueprint_and_state, lines))
 
+    def admit_members(self) -> None:
+        """See `FiltersBus.admit_members`."""
+        firewall.admit_members(self)
+
+    def try_filters(self, *, goes_on: bool) -> None:
+        """See `FiltersBus.try_filters`."""
+        firewall.try_filters(self, goes_on=goes_on)
+
     def prepare(self, before_start: Callable[[], object] = tuple) -> None:
         """See `Site.prepare`."""
         unproved = self.unproved_firewalls()
@@ -579,6 +588,7 @@ class HostSite(RunHosts, KeepsDisks, KeepsLook, OffersRoll, StartsServers, Switc
             self.session.enter(_DEPLOY_STAGES[stage])
             if stage is Stage.SERVICES:
                 new_cluster_bus.refuse_before_start(self)
+                joins.refuse_start_at_new_address(self)
                 before_start()
                 self._end_pause_of_stop()
             self.change(stage.value, partial(due_changes, stage))
@@ -622,11 +632,14 @@ class HostSite(RunHosts, KeepsDisks, KeepsLook, OffersRoll, StartsServers, Switc
 
     def prove_firewalls(self, names: Collection[str]) -> None:
         """Connect from all hosts of the run to the hosts with these names."""
-        names = {*names, *member_sources.admit(self)}
+        names = {*names, *member_sources.admit(self, self.included)}
         sources = [host.spec for host in self.included]
         if targets := [host for host in sources if host.name in names]:
             with reporting(self.session.progress, FIREWALL_PROOF, count(len(targets), "host")):
-                prove_firewall(self._shell, self.access.blueprints, sources, targets, self._firewall_not_probed)
+                excused = partial(joins.left_to_proof, self)
+                prove_firewall(
+                    self._shell, self.access.blueprints, sources, targets, self._firewall_not_probed, excused
+                )
 
     def optional_roll(self, restarted: Collection[Seat], *, asks_hosts: bool, is_preview: bool) -> OptionalRoll:
         """See `OffersRoll.optional_roll`."""

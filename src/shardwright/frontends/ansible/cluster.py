@@ -69,7 +69,7 @@ def admit(cluster: PlayCluster, *, hosts: HostResults, allow: Sequence[str] = ()
     for finding in session.found:
         session.warn(f"{finding.message} [{finding.code}]; hint: {finding.hint}")
     steps = list(session.steps.words)
-    return {"changed": bool(steps), "steps": steps}
+    return {"changed": bool(steps) or any(host.changes for host in hosts_of(session).inspections), "steps": steps}
 
 
 def form(

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Collection, Iterable, Mapping
+from contextlib import AbstractContextManager
 from dataclasses import dataclass
 
 from shardwright.adapters.bounded_stream import Connect
@@ -12,7 +13,7 @@ from shardwright.model.option_words import ENVIRONMENT
 from shardwright.model.report import Finding, Report
 from shardwright.model.seat import Seat
 from shardwright.platforms.hosts.state.host_findings import HostSummary, LeftOut, host_findings
-from shardwright.ports import BusProber, Fault, Lock, Supervisor
+from shardwright.ports import BusProber, Fault, Lock, Shell, Supervisor
 from shardwright.server.fork_memory import fork_findings
 from shardwright.server.host_drift import HostDrift
 
@@ -41,6 +42,7 @@ class HostsPlatform:
         breaks: makes the fault with which a drill breaks hosts; None if this run can't break any.
         guards: lets the guards connect to servers with TLS; None if this run does not log in to the hosts.
         records_keys: writes the record of keys to the named hosts; None if this run does not log in to them.
+        open_shell: logs in for a run without a site, which rarely needs to; None if it can't.
     """
 
     connect: Connect | None = None
@@ -55,6 +57,7 @@ class HostsPlatform:
     breaks: Callable[[DrillTarget, float], Fault] | None = None
     guards: Callable[[Collection[Seat]], Iterable[Finding]] | None = None
     records_keys: Callable[[Collection[str], str], Iterable[str]] | None = None
+    open_shell: Callable[[], AbstractContextManager[Shell]] | None = None
 
     @property
     def left_out(self) -> tuple[str, ...]:
@@ -75,8 +78,13 @@ class HostsPlatform:
         return host_findings(self.told(), self.limited)
 
     def client_findings(self, report: Report, *, wait: bool) -> Iterable[Finding]:  # noqa: ARG002 - as in `Platform`
-        """See `Platform.client_findings`. Clients connect to the servers themselves, so only their memory counts."""
-        return fork_findings(report, {name: rooms for host in self.told() for name, rooms in host.memory})
+        """See `Platform.client_findings`. Clients connect to the servers themselves, so only their hosts count."""
+        hosts = tuple(self.told())
+        yield from fork_findings(report, {name: rooms for host in hosts for name, rooms in host.memory})
+        if lists := {host.name: host.admitted for host in hosts if host.admitted is not None}:
+            from shardwright.platforms.hosts.firewall.member_lists import old_list_findings  # `status` reads no table
+
+            yield from old_list_findings(report, lists)
 
     def silence_causes(self, names: Collection[str]) -> list[Finding]:  # noqa: ARG002 - as in `Platform`
         """None: the inspection of a host reports its silent file systems."""

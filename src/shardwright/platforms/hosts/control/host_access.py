@@ -25,6 +25,7 @@ from shardwright.platforms.hosts.changes.plan import Change, HostChanges, Stage,
 from shardwright.platforms.hosts.control.ask_repository import ask_repository, with_earlier_offer
 from shardwright.platforms.hosts.control.prove_firewall import origin_of
 from shardwright.platforms.hosts.firewall import refusals as firewall
+from shardwright.platforms.hosts.firewall.member_lists import admitted_members
 from shardwright.platforms.hosts.script_errors import change_error, host_error, subject
 from shardwright.platforms.hosts.state import host_questions, preflight
 from shardwright.platforms.hosts.state.clones import clone_hazard
@@ -76,6 +77,7 @@ class HostInspection:
         starts_empty: whether the run has that consent for this host.
         locked_out: the instances that must stop before the host can catch up with new passwords or CAs.
         clone: if the host is one. Until its reset, `state` is the one that it will have then.
+        keeps_table: why this run leaves its nftables table as it is; empty if it does not.
     """
 
     spec: HostSpec
@@ -92,6 +94,7 @@ class HostInspection:
     starts_empty: bool = False
     locked_out: tuple[Instance, ...] = ()
     clone: Clone | None = None
+    keeps_table: str = ""
     _wanted: dict[bool, HostChanges] = field(default_factory=dict, repr=False)
 
     @property
@@ -139,6 +142,8 @@ class HostInspection:
         if self.state is None:
             return summary
         summary = replace(summary, deployed_by=deployed_version(*self.seen) if self.seen is not None else "")
+        if not self.changes:  # otherwise, the table may be newer than the state
+            summary = replace(summary, admitted=admitted_members(self.state.firewall.table))
         return replace(summary, key_record=self.state.key_record, keeps_aside=bool(self.state.aside))
 
     def warn(self, code: str, text: str) -> None:
@@ -160,6 +165,8 @@ class HostInspection:
 
     def keep(self, blueprint: Blueprint, state: HostState) -> None:
         """Replace the known state of the host."""
+        if self.keeps_table:
+            blueprint = replace(blueprint, firewall=None, unfiltered=self.keeps_table)
         self.blueprint, self.state = blueprint, state
         self._wanted.clear()
 

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import socket
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Collection, Sequence
 
 from shardwright.errors import ApplyError
 from shardwright.model.endpoint import host_port
@@ -14,6 +14,8 @@ from shardwright.ports import Shell
 from shardwright.spec.model import ClusterSpec, HostSpec, Transport
 
 SHOWN = 5
+Place = tuple[str, int]
+"""An address and a port."""
 
 
 def origin_of(spec: ClusterSpec, host: HostSpec) -> str:
@@ -28,17 +30,35 @@ def origin_of(spec: ClusterSpec, host: HostSpec) -> str:
         return ""
 
 
+def blocked_places(shell: Shell, source: HostSpec, places: Collection[Place]) -> dict[Place, str] | None:
+    """The places that don't answer `source`, each with the reason; None if it has no program to connect with.
+
+    A refused connection has passed the firewall: servers open some ports only later in a deploy.
+
+    Raises:
+        ObservationError: the script could not be run.
+    """
+    if not places:
+        return {}
+    lines = shell.read(source, ports_script(places), seconds=probe_timeout(places)).lines
+    if "end" not in lines:
+        return None
+    rows = (line.split("\t") for line in lines if line.startswith("closed\t"))
+    return {(address, int(port)): reason for _, address, port, reason in rows if "refused" not in reason}
+
+
 def prove_firewall(
     shell: Shell,
     blueprints: HostBlueprints,
     sources: Sequence[HostSpec],
     targets: Sequence[HostSpec],
     warn: Callable[[HostSpec, str], object],
+    excused: Callable[[], Collection[str]] = tuple,
 ) -> None:
     """Connect from each of `sources` to the servers and Sentinels of each other host in `targets`.
 
-    A refused connection has passed the firewall: servers open some ports only later in a deploy. `warn` is called for a
-    host that has no program to connect with.
+    `warn` is called for a host that has no program to connect with. After a failure, `excused` returns the names of the
+    hosts between which that is no error.
 
     Raises:
         ApplyError: ``firewall-blocks-member``.
@@ -51,21 +71,20 @@ def prove_firewall(
         for port in instance.ports
     }
 
-    def blocked_from(source: HostSpec) -> list[str]:
-        others = [place for place, name in places.items() if name != source.name]
-        if not others:
-            return []
-        lines = shell.read(source, ports_script(others), seconds=probe_timeout(others)).lines
-        if "end" not in lines:
+    def blocked_from(source: HostSpec) -> dict[Place, str]:
+        closed = blocked_places(shell, source, [place for place, name in places.items() if name != source.name])
+        if closed is None:
             warn(source, f"the firewalls of the other hosts could not be tried from there: {NO_MEANS}")
-        rows = (line.split("\t") for line in lines if line.startswith("closed\t"))
-        return [
-            f"{source.name} to {host_port(address, int(port))} ({reason})"
-            for _, address, port, reason in rows
-            if "refused" not in reason
-        ]
+        return closed or {}
 
-    if blocked := [text for texts in run_parallel(blocked_from, sources) for text in texts]:
+    failures = run_parallel(blocked_from, sources)
+    members = excused() if any(failures) else ()
+    blocked = []
+    for source, closed in zip(sources, failures, strict=True):
+        for place, reason in closed.items():
+            if source.name not in members or places[place] not in members:
+                blocked.append(f"{source.name} to {host_port(*place)} ({reason})")
+    if blocked:
         more = f"; and {len(blocked) - SHOWN} more" if blocked[SHOWN:] else ""
         raise ApplyError(
             "firewall-blocks-member",

@@ -48,6 +48,15 @@ def opening_changes(blueprint: Blueprint, state: HostState) -> list[Step]:
     return [*_table(blueprint, state, rules), *_boot(blueprint, state), *_openings(blueprint, state, rules)]
 
 
+def admitting_changes(blueprint: Blueprint, state: HostState) -> list[Step]:
+    """The changes that add the new members to the rules in force. They take nothing away, so they can break no link."""
+    earlier = rules_in_force(blueprint, state)
+    if blueprint.firewall is None or earlier is None or set(blueprint.firewall.members) <= set(earlier.members):
+        return []
+    rules = earlier.with_members(blueprint.firewall.members)
+    return [*_table(blueprint, state, rules), *_openings(blueprint, state, rules)]
+
+
 def rules_during_deploy(blueprint: Blueprint, state: HostState) -> Rules:
     """The wanted rules, with the members and ports of the last deploy, and the links that they would cut."""
     assert blueprint.firewall is not None

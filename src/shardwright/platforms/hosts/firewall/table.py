@@ -70,7 +70,7 @@ def _lines(name: str, rules: Rules) -> Iterator[str]:
     entry = ["type filter hook input priority filter; policy accept;", 'iif "lo" return']
     jumps = [f"tcp dport {_set(numbers)} jump {chain}" for chain, numbers in ports.items() if numbers]
     if rules.destinations:
-        jumps = [f"{match} {jump}" for match in _matches("daddr", rules.destinations) for jump in jumps]
+        jumps = [f"{match} {jump}" for match in matches("daddr", rules.destinations) for jump in jumps]
     chains = {"input": [*entry, *jumps], "members": [*_returns(rules.member_sources), "drop"]}
     if not rules.is_bus_only:
         chains["clients"] = [*_returns(rules.clients), "goto members"]
@@ -84,10 +84,11 @@ def _lines(name: str, rules: Rules) -> Iterator[str]:
 
 
 def _returns(sources: Sequence[str]) -> Iterator[str]:
-    return (f"{match} return" for match in _matches("saddr", sources))
+    return (f"{match} return" for match in matches("saddr", sources))
 
 
-def _matches(field: str, sources: Sequence[str]) -> Iterator[str]:
+def matches(field: str, sources: Sequence[str]) -> Iterator[str]:
+    """The conditions of as few rules as it takes to match these sources in `saddr` or `daddr`."""
     for family in ("ip", "ip6"):
         ours = [source for source in sources if (":" in source) == (family == "ip6")]
         if addresses := [source for source in ours if "/" not in source]:

@@ -31,6 +31,7 @@ class HostSummary:
         key_record: see `HostState`.
         keeps_aside: whether a server keeps data files aside.
         deployed_by: see `Platform.deployed_versions`; empty if there is none.
+        admitted: the sources that its kernel admits to the cluster's ports; None if it admits all, or we don't know.
     """
 
     name: str
@@ -46,6 +47,7 @@ class HostSummary:
     key_record: str = ""
     keeps_aside: bool = False
     deployed_by: str = ""
+    admitted: tuple[str, ...] | None = None
 
 
 @dataclass(frozen=True, slots=True)
