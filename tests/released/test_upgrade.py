@@ -13,6 +13,7 @@ import redis
 from tests.kit.projects.environments import CANARY, SHARDWRIGHT
 from tests.kit.projects.local_cluster import STANDALONE, claimed
 from tests.kit.projects.local_standalone import SENTINELS, SPEC
+from tests.kit.traffic.writer import SINGLE, client_of, writing
 from tests.released.record import check_out
 from tests.released.upgrades import BEFORE_LAST, LAST, Picture, unannounced, warnings_in
 
@@ -59,6 +60,19 @@ def write_spec(local, mode):
     return ports
 
 
+def deploy_without_loss(local, mode, ports):
+    """Deploys while a client writes new keys."""
+    doors = [port + 20_000 for port in ports] if mode == "sentinel" else ports[:1]
+    name = {"cluster": "", "sentinel": "cache", "standalone": SINGLE}[mode]
+    with writing(doors, CANARY, ADDRESS, name=name, pause=0.01) as told:
+        result = local.shardwright("deploy", ".")
+    assert result.code == 0, result
+    assert told.acknowledged
+    with closing(client_of(",".join(map(str, doors)), CANARY, ADDRESS, "", name)) as keys:
+        assert {key: keys.get(key) for key in told.acknowledged} == told.acknowledged
+    return result
+
+
 def cases():
     for version in (BEFORE_LAST, LAST):
         for mode in ("cluster", "sentinel", "standalone"):
@@ -77,8 +91,7 @@ def test_nothing_changes_unannounced(tmp_path, version, mode):
         preview = local.shardwright("plan", ".", "--full")
         assert preview.code == 0, preview
         assert picture(local, ports) == before
-        upgrade = local.shardwright("deploy", ".")
-        assert upgrade.code == 0, upgrade
+        upgrade = deploy_without_loss(local, mode, ports)
         after = picture(local, ports)
 
         assert f"shardwright {version} has deployed here last" in upgrade.err
@@ -87,6 +100,17 @@ def test_nothing_changes_unannounced(tmp_path, version, mode):
             assert warning in preview.out
         # The proof that a silent run would fail.
         assert unannounced(before, after, "", "")
+        assert after.processes == before.processes
+
+        # Servers that can lose a primary get their watcher by one roll, once a deploy has nothing else to do.
+        assert ("last writes is put off: this run has other changes" in upgrade.out) is (mode != "standalone")
+        second = deploy_without_loss(local, mode, ports)
+        rolled = picture(local, ports).processes
+        for port in map(str, ports):
+            assert (rolled[port] != before.processes[port]) is (mode != "standalone"), second
+        third = local.shardwright("deploy", ".")
+        assert third.changed_nothing, third
+        assert "last writes" not in third.out
 
 
 @pytest.mark.long

@@ -57,8 +57,10 @@ def test_servers_data_and_ledger_stay(tmp_path: Path, old: Path) -> None:
         assert "proved: 3 shards" in deploy(local, old)
         assert "handover" in guard.read_text()
         assert servers() == before
+        assert "proved: 3 shards" in deploy(local, old)  # with nothing else to do, it brings the watcher
+        assert {run_id for run_id, *_ in servers()}.isdisjoint(run_id for run_id, *_ in before)
         with RedisCluster("127.0.0.1", local.ports[0], password=CANARY) as cluster:
             assert [int(cluster.get(f"key:{n}")) for n in range(100)] == [*range(100)]
         assert "nothing was changed" in deploy(local, old)
         ledger = local.shardwright("ledger", "verify")
-        assert (ledger.code, "3 runs" in ledger.out) == (0, True), ledger
+        assert (ledger.code, "4 runs" in ledger.out) == (0, True), ledger

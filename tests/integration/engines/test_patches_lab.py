@@ -2,18 +2,25 @@
 
 from __future__ import annotations
 
+import json
 import shutil
 import socket
+import subprocess
 import time
 from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
+import redis
 from tests.kit.hosts.packaged_cluster import APT_PIN, Cluster, text_of
-from tests.kit.lab import Lab
+from tests.kit.lab import Lab, LabHost
 from tests.kit.lab.maker_sites import AptRepository, Signer, architecture, signers
 from tests.kit.lab.rpms import RpmRepository, add_repository, served
 from tests.kit.lab.stand_in import pose
+from tests.kit.projects.environments import CANARY, SHARDWRIGHT, Environment, Result, client
+from tests.kit.traffic.writer import writing
+from tests.kit.waiting import wait_for
+from tests.released.record import check_out
 
 pytestmark = [pytest.mark.lab, pytest.mark.timeout(1200)]
 
@@ -144,7 +151,6 @@ def test_a_fixed_patch_comes_from_the_repository_and_the_pin_moves(lab: Lab, tmp
         cluster.want("valkey", "9.0", name="valkey", url=url, fingerprint=signer.fingerprint)
         assert "this run has other changes" in text_of(cluster.deploy())  # the pin names the new URL
         assert cluster.running("valkey_version") == {"9.0.7"}
-        assert cluster.verb("drift", "--hosts").code == 0
         preview = cluster.run("cluster", "--dry")
         assert "install valkey-server valkey-tools 9.0.9-1.noble" in text_of(preview), preview
         assert cluster.run().proved
@@ -181,3 +187,45 @@ def test_a_security_update_of_dnf_arrives_and_stays_in_its_series(lab: Lab, tmp_
         result = cluster.deploy()
         assert result.changed_nothing
         assert "roll-put-off" not in text_of(result)
+
+
+def watched(hosts: list[LabHost]) -> list[int]:
+    """For each host, how many primaries have links to their append-only files. Only the watcher makes them."""
+    count = "find /var/lib/shardwright -path '*/appendonlydir/*.incr.aof' -links +1 -printf '%i\\n' | sort -u | wc -l"
+    return [int(host.exec(count).stdout) for host in hosts]
+
+
+@pytest.mark.long
+def test_servers_of_the_last_release_get_the_watcher_by_one_roll(lab: Lab, tmp_path: Path) -> None:
+    hosts = lab.fresh(3)
+    spec = {
+        "name": "trial",
+        "engine": "bundled",
+        "ssh": {"user": "deploy", "key": str(hosts[0].ssh_key), "known_hosts": str(hosts[0].known_hosts)},
+        "hosts": [{"name": host.name, "address": host.address, "instances": 2} for host in hosts],
+        "security": {"password": {"env": "SHARDWRIGHT_PASSWORD"}},
+    }
+    project = Environment(tmp_path / "project", json.dumps(spec))
+    variables = project.environ() | {"PYTHONPATH": str(check_out("0.7.0", tmp_path / "release").parent)}
+    subprocess.run([SHARDWRIGHT, "deploy", "."], cwd=project.directory, env=variables, check=True, timeout=600)
+
+    def processes() -> set[str]:
+        return {client(host.address, port).info()["run_id"] for host in hosts for port in (6379, 6380)}
+
+    def deploy(*options: str) -> Result:
+        result = project.shardwright("deploy", ".", *options, timeout=600)
+        assert result.code == 0, result
+        return result
+
+    first = processes()
+    with writing(6379, CANARY, hosts[0].address, pause=0.02) as told:
+        assert "is put off: this run has other changes" in text_of(deploy())
+        assert "is put off: this run is not a whole deploy" in text_of(deploy("--limit", hosts[0].name))
+        assert (processes(), watched(hosts)) == (first, [0, 0, 0])
+        assert "roll-put-off" not in text_of(deploy())
+        assert processes().isdisjoint(first)
+        wait_for(lambda: watched(hosts) == [1, 1, 1], limit=60)
+    assert told.acknowledged
+    with redis.RedisCluster(hosts[0].address, 6379, password=CANARY, decode_responses=True) as application:
+        assert application.mget_nonatomic(list(told.acknowledged)) == list(told.acknowledged.values())
+    assert deploy().changed_nothing

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+import shutil
 from contextlib import closing
 from dataclasses import replace
 from pathlib import Path
@@ -100,6 +101,13 @@ def test_other_runs_leave_the_patch_out_and_a_killed_roll_is_continued(tmp_path,
             assert why in text_of(result)
             assert (local.pids(), installed(local)) == (pids, OLD)
 
+        with closing(client("127.0.0.1", local.ports[-1])) as server:
+            server.shutdown()
+        repair = local.shardwright("deploy", ".")
+        assert repair.proved, repair
+        assert "is put off: this run has other changes" in text_of(repair)
+        assert running(local.ports, "valkey_version") == [OLD] * 6
+
         killed = local.start_shardwright("deploy", ".")
         read_until(killed, "in sync after")
         killed.kill()
@@ -130,3 +138,22 @@ def test_a_standing_consent_does_not_restart_a_single_server_but_the_hint_does(t
         local.write(spec.replace("engine: bundled", f"engine: {{product: bundled, {line}}}"))
         assert local.shardwright("deploy", ".", *consent).code == 0
         assert running(ports, "valkey_version") == [read_manifest(default_bundle()).version]
+
+
+@pytest.mark.long
+def test_a_restore_leaves_the_patch_out(tmp_path, earlier_bundle):
+    with claimed(tmp_path / "cache") as local:
+        deploy_earlier(local, local.spec(), earlier_bundle)
+        with redis.RedisCluster("127.0.0.1", local.ports[0], password=CANARY) as keys:
+            keys.set("kept", "yes")
+        for words in (("backup", ".", "--to", "backups"), ("stop", ".", "--allow", "stops-servers")):
+            result = local.shardwright(*words)
+            assert result.code == 0, result
+        shutil.rmtree(local.base / "data")
+
+        restore = local.shardwright("deploy", ".", "--from-backup", "backups", "--allow", "starts-empty")
+        assert restore.proved, restore
+        assert "is put off: this run is a restore" in text_of(restore)
+        assert running(local.ports, "valkey_version") == [OLD] * 6
+        with redis.RedisCluster("127.0.0.1", local.ports[0], password=CANARY) as keys:
+            assert keys.get("kept") == b"yes"

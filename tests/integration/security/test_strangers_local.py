@@ -243,6 +243,8 @@ def test_servers_of_0_5_0_get_their_users_without_a_restart_once_all_run(own):
     own.lose(own.replica())
     own.command("deploy")
     assert own.logins() == {login}
+    own.command("deploy")  # it restarts the servers that lack the watcher
+    assert own.logins() == {login}
     assert own.command("deploy").changed_nothing
 
 
