@@ -50,7 +50,7 @@ def cluster_after_an_outage(project):
     try:
         outage.shardwright("deploy", "outage")
         outage.shardwright("stop", "outage", "--allow=stops-servers")
-        # One machine has one zone, and the guard only watches for a cut between several.
+        # One machine has one zone. Up to 0.7.0, the guard only watches for a cut between several.
         guard.write_text(guard.read_text().replace("\nzones=''", "\nzones=yes"))
         outage.shardwright("start", "outage")
         with outage.client() as cluster:
