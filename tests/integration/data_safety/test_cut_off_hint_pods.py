@@ -8,7 +8,7 @@ import pytest
 from tests.integration.kubernetes.pod_data import AOF, Cluster, data_of, does, environment, server
 from tests.kit.failures.lost_writes import Record, await_demotion, await_watcher, unlink
 from tests.kit.hints.advice import advised
-from tests.kit.pods.helm import Release, needs_helm
+from tests.kit.pods.helm import TENANT, Release, needs_helm
 from tests.kit.pods.sentinel_pods import MODE
 from tests.kit.waiting import wait_for
 
@@ -48,7 +48,9 @@ def test_the_status_of_a_release_has_the_command_until_it_was_run(kubernetes, to
         wait_for(lambda: "[newer-files-aside]" in warnings(), "the reconciler reports the files", limit=180)
         time.sleep(45)  # later deploys report them, too
         text = warnings().replace("[newer-files-aside]", "[newer-files-aside] hint: ")
-        code, printed = pods.types(advised("newer-files-aside", text, "kubectl exec"))
+        as_user_of_helm = f"kubectl --kubeconfig={pods.lab.kubeconfig} --as={TENANT}"
+        line = advised("newer-files-aside", text, "kubectl exec")
+        code, printed = pods.types(line.replace("kubectl", as_user_of_helm, 1))
         print(text, printed)
         assert code == 0, printed
         record.assert_served(next(one for one in (old, new) if one.role()[0] == "master"))
