@@ -14,7 +14,7 @@ from shardwright.modes.sentinel.state import SentinelView, ServerView, State, Wa
 from shardwright.modes.sentinel.topology import Topology
 from shardwright.platforms.hosts.blueprint.build import blueprint
 from shardwright.platforms.hosts.blueprint.host_blueprints import engine_install
-from shardwright.platforms.hosts.firewall.wanted import needed_ports, rules_of
+from shardwright.platforms.hosts.firewall.wanted import needed_ports, with_rules
 from shardwright.spec.load import loads
 from shardwright.spec.model.sidecars import HAPROXY
 
@@ -53,7 +53,7 @@ def script_of(host, port):
 def test_it_takes_a_port_only_if_the_spec_asks_for_it_and_the_firewall_opens_that(section, ports):
     environment, host = deployment(f"haproxy: {section}\nfirewall: {{clients: [198.51.100.0/24]}}")
     assert sorted(one.endpoint.port for one in host.sidecars) == ports
-    assert rules_of(environment.spec, host).client_ports == (6379, *ports, 26379)
+    assert with_rules(environment.spec, host).firewall.client_ports == (6379, *ports, 26379)
 
 
 def test_users_with_a_firewall_of_their_own_are_told_the_port():
