@@ -176,7 +176,9 @@ def test_a_security_update_of_dnf_arrives_and_stays_in_its_series(lab: Lab, tmp_
         processes = cluster.running("process_id")
         appstream.engine("redis", "7.0.15", "2.el9")
         appstream.publish()
-        assert cluster.deploy().changed_nothing
+        result = cluster.deploy()
+        assert result.changed_nothing
+        assert "roll-put-off" not in text_of(result)
 
         fix = appstream.engine("redis", "7.0.15", "3.el9")
         appstream.publish(security_updates=[fix, appstream.package("redis", "7.2.17")])

@@ -35,7 +35,8 @@ rpm_versions() { # <bounds> <argument of repoquery>...: all versions in `version
   limits=$1
   shift
   versions='' fitting=''
-  dnf_with -y repoquery --available --arch "$(uname -m),noarch" --queryformat 'rpm %{epoch}:%{version}-%{release}\n' "$@" || return
+  case " $* " in *' --upgrades '*) ;; *) set -- --available "$@" ;; esac # dnf 4 refuses the two together
+  dnf_with -y repoquery --arch "$(uname -m),noarch" --queryformat 'rpm %{epoch}:%{version}-%{release}\n' "$@" || return
   versions=$(printf '%s\n' "$said" | awk '$1 == "rpm" { print $2 }' | sort -urV)
   fitting=$(printf '%s\n' "$versions" | within_bounds "$limits")
 }
