@@ -261,7 +261,7 @@ class PodRoll:
                 engine = engine_on_node(platform.api, platform.clock, spec, template, node, self._require_members)
                 if isinstance(engine, str):
                     phase.result = "it does not start there"
-                    return f"{image} has failed its trial: {engine}"
+                    return f"for {image}, {engine}"
             least = self.patch.version if self.patch is not None else self._newest_on(node, restarting)
             if engine[0] != product or engine[1].series != least.series or engine[1] < least:
                 return f"{image} has {engine[0]} {engine[1]} on node {node}; wanted {least}, or a later patch of it"

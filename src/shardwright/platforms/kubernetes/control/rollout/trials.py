@@ -68,12 +68,6 @@ class _NoRoom(Exception):
     """The trial's pod was not created, or has found no node."""
 
 
-class _Unusable(ApplyError):
-    """An image has failed its trial."""
-
-    why = ""
-
-
 def try_images(api: Api, clock: Clock, rollout: Rollout, progress: Progress) -> tuple[Finding, ...]:
     """Try new sidecars, and the images that the only server of a shard is to get. Warns if there is no room for that.
 
@@ -134,8 +128,8 @@ def engine_on_node(
         trial = _run_images(api, clock, spec, only_on_node(template, node), (), (), node, 0.0, meanwhile)
     except _NoRoom as obstacle:
         return f"a trial pod does not run on node {node}: {obstacle}"
-    except _Unusable as failure:
-        return failure.why
+    except ApplyError as failure:
+        return failure.message
     result = trial_result(trial)
     return identify_binary(result) if result.startswith(STARTED) else f"it starts no server on node {node}: {result}"
 
@@ -292,9 +286,7 @@ def engine_in(api: Api, pod: str, server: str) -> tuple[str, Version] | None:
 
 
 def _unusable(why: str, hint: str) -> ApplyError:
-    error = _Unusable("image-unusable", f"a new image has failed its trial, so no server was stopped: {why}", hint=hint)
-    error.why = why
-    return error
+    return ApplyError("image-unusable", f"a new image has failed its trial, so no server was stopped: {why}", hint=hint)
 
 
 def _prefix(spec: ClusterSpec) -> str:
