@@ -12,7 +12,9 @@ from tests.kit.fake_kubernetes.runs import Deployment, deployed
 from tests.kit.pods.network_policies import default_deny
 
 from shardwright.errors import ApplyError, ObservationError, PlanError
+from shardwright.model.option_words import for_helm
 from shardwright.model.run import Command
+from shardwright.spec.schema.json_schema import section_fields
 
 TRUSTED = {"security": {"trusted_network": True}}
 ON_NFS = {"kubernetes": {"storage": {"nfs": {"server": "nfs.example", "path": "/export"}}}}
@@ -66,8 +68,9 @@ def test_any_other_network_gets_a_refusal_and_no_object(verb, edit):
             verb(deployment)
         assert caught.value.code == "bus-unprotected"
         assert names(deployment) == []
-    assert "tls: true" in caught.value.hint
-    assert "trusted_network: true" in caught.value.hint
+    under_helm = for_helm("", "cache", NAMESPACE, section_fields())(caught.value.hint)
+    assert "cluster.tls: true" in under_helm
+    assert "cluster.security.trusted_network: true" in under_helm
 
 
 @pytest.mark.parametrize(

@@ -19,6 +19,6 @@ def unprotected_bus(found: str, way_to_filter: str = "") -> PlanError:
     hint = choices(
         way_to_filter,
         "make the bus ask for certificates: add  tls: true",
-        "if your network lets only the members reach the bus ports, add  trusted_network: true  under security",
+        "if your network lets only the members reach the bus ports, set  security.trusted_network: true",
     )
     return PlanError("bus-unprotected", message, hint=hint)

@@ -125,6 +125,6 @@ def _without_answer(api: Api, trial: PolicyTrial, result: str) -> ApplyError:
 def _untried(found: str, way: str) -> ApplyError:
     hint = choices(
         f"{way}; then deploy again",
-        "if you know that only the members reach the bus, add  trusted_network: true  under security",
+        "if you know that only the members reach the bus, set  security.trusted_network: true",
     )
     return ApplyError("policy-untried", f"the trial of the NetworkPolicy has no result: {found}", hint=hint)
