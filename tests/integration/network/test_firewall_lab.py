@@ -11,6 +11,7 @@ from tests.integration.network.walled import (
     BUS,
     CLIENT,
     INSTALL,
+    TRUSTED,
     UFW,
     Walled,
     every,
@@ -141,7 +142,7 @@ def test_rules_survive_a_reboot_and_go_with_the_field(lab: Lab, tmp_path: Path) 
     only_members_get_in(members, stranger, CLIENT, BUS)
     assert cluster.drift() == set()
 
-    cluster.change(firewall=None)
+    cluster.change(firewall=None, security=TRUSTED)
     assert "unless your own rules open port 6379, 16379" in cluster.refuses("allow=locks-out-clients")
     firewalld.exec("systemctl stop firewalld")
     ufw.exec("ufw default allow")
