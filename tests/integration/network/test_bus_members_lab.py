@@ -215,7 +215,9 @@ def test_verify_finds_a_link_that_is_dropped_one_way_without_a_login(lab: Lab, t
     assert ("link-down", text) in cluster.errors()
 
     lab.faults.heal(*hosts)
-    assert cluster.types(advised("link-down", failed.out + failed.err, DEPLOY)).proved
+    # A node may report its own link as down, too. That earlier finding has another hint.
+    printed = failed.out[failed.out.rindex("[link-down]") :]
+    assert cluster.types(advised("link-down", printed, DEPLOY)).proved
     each_primary_fails_over(hosts)
 
 
