@@ -11,6 +11,7 @@ from collections.abc import Mapping
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
+from shardwright.app.options.removed_names import refuse_removed
 from shardwright.app.options.table import OPTIONS, without_unset
 from shardwright.app.request import Into, Request
 from shardwright.app.verbs import LIVE_SOURCE, SOURCE_TLS, VERBS
@@ -37,6 +38,7 @@ def parse_request(command: Command, given: Mapping[str, object], *, dry: bool = 
     """
     with unchanged():
         given = without_unset(given)
+        refuse_removed(command, given)
         names = [name for name in VERBS[command].options if name in given]
         values = {name: OPTIONS[name].read(name, given[name]) for name in names}
         request = Request(command, dry or command is Command.PLAN, **values)
