@@ -171,8 +171,8 @@ class Roles(Shardwright):
         )
         program = Path(sys.executable).with_name("ansible-playbook")
         try:
-            spec, site = self._directory / "cluster.yml", ROOT / "roles" / "site.yml"
-            ended = run([program, "-i", spec, site], env=env, cwd=self._directory)
+            spec = self._directory / "cluster.yml"
+            ended = run([program, "-i", spec, "shardwright.deploy.site"], env=env, cwd=self._directory)
         finally:
             hang_up(connections)
         if ended.code:

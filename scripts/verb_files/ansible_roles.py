@@ -1,13 +1,9 @@
-"""The files of a verb's role. Its README is written by hand, except for the part between two marks.
-
-A role may also have a defaults/main.yml for its older variables. That is read here, and never written.
-"""
+"""The files of a verb's role. Its README is written by hand, except for the part between two marks."""
 
 from __future__ import annotations
 
 from pathlib import Path
 
-import yaml
 from scripts.verb_files.ansible_text import (
     AUTHOR,
     COLLECTION,
@@ -33,10 +29,10 @@ INCLUDE = """\
 """
 
 TASKS = """\
-# The module reads the variables shardwright_* itself.{remark}
+# The module reads the variables shardwright_* itself.
 - name: {role.title} # noqa: run-once[task]
   shardwright.deploy.{role.module}:
-{arguments}  run_once: true
+  run_once: true
   any_errors_fatal: true
   register: {command}_result
   vars:
@@ -76,14 +72,12 @@ USAGE = """\
 def role_files(command: Command) -> dict[Path, str]:
     """The text of each file."""
     folder = COLLECTION / "roles" / command
-    defaults_file = folder / "defaults/main.yml"
-    defaults = yaml.safe_load(defaults_file.read_text("utf-8")) if defaults_file.exists() else {}
     head = f"---\n# {GENERATED}\n"
     return {
         folder / "meta/main.yml": head + as_yaml(_meta(command)),
-        folder / "meta/argument_specs.yml": head + as_yaml(_argument_specs(command, defaults)),
+        folder / "meta/argument_specs.yml": head + as_yaml(_argument_specs(command)),
         folder / "tasks/main.yml": head + INCLUDE.format(role=role_of(command), command=command),
-        folder / "tasks/once.yml": head + _tasks(command, defaults),
+        folder / "tasks/once.yml": head + TASKS.format(role=role_of(command), command=command),
         folder / "README.md": _readme(command, folder / "README.md"),
     }
 
@@ -103,50 +97,19 @@ def _meta(command: Command) -> dict[str, object]:
 
 
 def _variables(command: Command) -> dict[str, dict[str, object]]:
-    """The variables, without their older names."""
     options: dict[str, dict[str, object]] = {"spec": {**SPEC}, **documented_options(command)}
-    return {variable_of(command, name): option for name, option in options.items() if name != "arguments"}
+    return {variable_of(command, name): option for name, option in options.items()}
 
 
-def _argument_specs(command: Command, defaults: dict[str, object]) -> dict[str, object]:
-    role, variables = role_of(command), _variables(command)
-    for older_name, name in role.older_names.items():
-        if name == "arguments":
-            variables[older_name] = documented_options(command)[name] | {"default": defaults[older_name]}
-        else:
-            variable = variable_of(command, name)
-            variables[older_name] = variables[variable] | {"description": f"Older name of C({variable})."}
+def _argument_specs(command: Command) -> dict[str, object]:
+    role = role_of(command)
     main = {
         "short_description": role.title,
         "description": [role.description, PATHS],
         "author": AUTHOR,
-        "options": variables,
+        "options": _variables(command),
     }
     return {"argument_specs": {"main": main}}
-
-
-def _tasks(command: Command, defaults: dict[str, object]) -> str:
-    role = role_of(command)
-    arguments = ""
-    for name in dict.fromkeys(role.older_names.values()):
-        if name in role.own_variables:
-            continue  # the module reads the older name, and warns
-        older_names = [older_name for older_name, own in role.older_names.items() if own == name]
-        arguments += f'    {name}: "{{{{ {_expression(name, older_names, defaults)} }}}}"\n'
-    remark = " Its arguments here add their older names." if arguments else ""
-    return TASKS.format(role=role, command=command, arguments=arguments, remark=remark)
-
-
-def _expression(name: str, older_names: list[str], defaults: dict[str, object]) -> str:
-    """Jinja for an argument that has older variables. The first variable that is set counts."""
-    if name == "allow":  # consents add up, and the module adds shardwright_allow
-        return f"[{', '.join(f'{older_name} | default([])' for older_name in older_names)}] | flatten"
-    # An older name of the spec overrides shardwright_spec, and `arguments` has no newer name.
-    variables = [*older_names] if name in ("spec", "arguments") else [f"shardwright_{name}", *older_names]
-    if variables[-1] not in defaults:
-        variables.append("omit")
-    first, *others = variables
-    return first + "".join(f" | default({variable})" for variable in others)
 
 
 def _readme(command: Command, path: Path) -> str:

@@ -26,8 +26,6 @@ def documented_options(command: Command) -> dict[str, dict[str, object]]:
     for name in option_names(command):
         description = meaning_of(VERBS[command], name).replace("this machine", "the control machine")
         options[name] = _option(description, OPTIONS[name].kind.type)
-    if role_of(command).takes_arguments:
-        options["arguments"] = _option(f"More options, as arguments of C(shardwright {command}).", "list")
     return options
 
 

@@ -85,7 +85,6 @@ class Role:
         example: the options of the examples.
         more_options: options that only Ansible has for this verb.
         returns: what the module returns, beside the values that all return.
-        older_names: released variables, and the arguments of the module that they set.
         own_variables: options that mean something else to another role. Their variables have the role's name, too.
         own_login: whether it also works in a play without the cluster's hosts, or without `become`.
         any_strategy: whether it also works in a play with `serial`, or whose hosts run ahead.
@@ -98,15 +97,9 @@ class Role:
     example: Mapping[str, object] = field(default_factory=dict)
     more_options: tuple[str, ...] = ()
     returns: tuple[str, ...] = ()
-    older_names: Mapping[str, str] = field(default_factory=dict)
     own_variables: tuple[str, ...] = ()
     own_login: bool = False
     any_strategy: bool = False
-
-    @property
-    def takes_arguments(self) -> bool:
-        """Whether the module also takes options as `arguments` of the command line."""
-        return "arguments" in self.older_names.values()
 
 
 @dataclass(frozen=True, slots=True)
@@ -224,15 +217,6 @@ VERBS: Mapping[Command, Verb] = {
             "It harms neither data nor clients, unless you allow that hazard by name.",
             more_options=("out",),
             returns=("findings", "missing", "hazards", "fingerprint"),
-            older_names={
-                "cluster_spec": "spec",
-                "host_spec": "spec",
-                "cluster_allow": "allow",
-                "host_allow": "allow",
-                "cluster_restart": "restart",
-                "cluster_reports": "reports",
-                "host_apt_lock_wait": "apt_lock_wait",
-            },
         ),
     ),
     Command.PLAN: replace(
@@ -323,7 +307,6 @@ VERBS: Mapping[Command, Verb] = {
             "0.4.0",
             "Remove unused versions of the engine",
             "Removes unused versions of the bundled engine from the hosts, except the newest.",
-            older_names={"shardwright_keep": "keep"},
             own_variables=("keep",),
         ),
     ),
@@ -482,7 +465,6 @@ VERBS: Mapping[Command, Verb] = {
             "Back up a cluster",
             "Copies a snapshot of every shard to the control machine. Clients can go on writing.",
             example={"to": "/backups"},
-            older_names={"backup_spec": "spec", "backup_to": "to", "backup_options": "arguments"},
             own_login=True,
             any_strategy=True,
         ),
@@ -513,7 +495,6 @@ VERBS: Mapping[Command, Verb] = {
             "Deploys a new cluster with the data of a backup, or writes the data into a cluster that runs.",
             example={"from_backup": "/backups"},
             returns=("findings",),
-            older_names={"restore_spec": "spec", "restore_from": "from_backup", "restore_options": "arguments"},
             own_variables=("start_over",),
             own_login=True,
         ),

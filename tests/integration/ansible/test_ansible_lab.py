@@ -35,7 +35,7 @@ PARTS = """\
   gather_facts: false
   roles: [shardwright.deploy.host]
   post_tasks:
-    - shardwright.deploy.look: {spec: "{{ shardwright_spec }}"}
+    - shardwright.deploy.inspect_host: {spec: "{{ shardwright_spec }}"}
       register: looked
       failed_when: looked.wanted.files | length > 0
     - raw: "! flock -n /run/shardwright-deploy-trial.lock true"

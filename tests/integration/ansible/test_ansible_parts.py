@@ -31,7 +31,7 @@ PLAY = """\
       when: between | default(false)
     - import_role: {name: shardwright.deploy.cluster}
 """
-CONSENT_FOR_CLUSTER = PLAY.replace("import_role", "include_role") + "      vars: {cluster_allow: [pauses-writes]}\n"
+CONSENT_FOR_CLUSTER = PLAY.replace("import_role", "include_role") + "      vars: {shardwright_allow: [pauses-writes]}\n"
 NEW_PASSWORD = ("password: {", "password: {env: NEXT_PASSWORD}, previous: {")
 KEYS = {f"key-{number}": str(number) for number in range(100)}
 CHANGED = "settings: {tcp-backlog: 300}\npersistence: {aof: false}"

@@ -34,7 +34,7 @@ def test_a_deploy_takes_its_options_from_the_cluster_and_its_password_from_a_vau
     project = Project(local, bin_of(version))
     project.spec["security"] = {"password": "{{ vaulted }}"}
     project.spec["settings"] = {"hz": "{{ frequency }}", "timeout": "{{ nothing | default(omit) }}"}
-    project.variables = {"frequency": 20, "cluster_reports": "records", "login": "root"}
+    project.variables = {"frequency": 20, "shardwright_reports": "records", "login": "root"}
     vault = local.directory / "group_vars/cache.yml"
     vault.parent.mkdir()
     vault.write_text(f"vaulted: !unsafe {json.dumps(CANARY)}\n")

@@ -102,11 +102,10 @@ def test_the_documented_options_are_those_that_are_taken(name: str, options: dic
 
 @pytest.mark.parametrize("verb", VERB_MODULES)
 def test_each_option_of_a_request_is_documented_for_module_and_role(verb: str, options) -> None:
-    assert set(options[VERB_MODULES[verb]]) - {"spec", "arguments"} == set(option_names(verb))
+    assert set(options[VERB_MODULES[verb]]) - {"spec"} == set(option_names(verb))
     specs = yaml.safe_load((ROOT / f"roles/{verb}/meta/argument_specs.yml").read_text())
-    variables = {name for name in specs["argument_specs"]["main"]["options"] if name.startswith("shardwright_")}
-    shared = {"shardwright_keep"} if verb == "prune" else set()
-    assert variables == {variable_of(verb, name) for name in ("spec", *option_names(verb))} | shared
+    variables = set(specs["argument_specs"]["main"]["options"])
+    assert variables == {variable_of(verb, name) for name in ("spec", *option_names(verb))}
 
 
 def test_each_variable_in_the_readme_of_a_role_is_accepted_as_its_parameter(place: Path) -> None:
@@ -174,13 +173,19 @@ def test_a_play_that_a_role_would_not_follow_is_refused(place: Path, order: str,
 
 
 def test_a_consent_that_there_is_not_ends_the_play_before_any_host_is_entered(place: Path) -> None:
-    words = ("-i", "hosts.shardwright.yml", "shardwright.deploy.site", "-e", '{"cluster_allow": ["moves-most-slot"]}')
+    words = (
+        "-i",
+        "hosts.shardwright.yml",
+        "shardwright.deploy.site",
+        "-e",
+        '{"shardwright_allow": ["moves-most-slot"]}',
+    )
     told = said(place, "ansible-playbook", *words, code=2)
     assert '"code": "consent-unknown"' in told
 
 
 def test_reports_that_cannot_be_written_end_it_there_too(place: Path) -> None:
-    words = ("-i", "hosts.shardwright.yml", "shardwright.deploy.site", "-e", "cluster_reports=cluster.yml/reports")
+    words = ("-i", "hosts.shardwright.yml", "shardwright.deploy.site", "-e", "shardwright_reports=cluster.yml/reports")
     told = said(place, "ansible-playbook", *words, code=2)
     assert '"code": "reports-not-writable"' in told
 

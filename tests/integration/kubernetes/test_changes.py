@@ -229,7 +229,7 @@ def test_pyinfra_finishes_what_kubectl_applied_and_ansible_changes_it(environmen
         play = ("ansible-playbook", "shardwright.deploy.kubernetes", "-e", "shardwright_spec=cluster.yml")
         assert "changed=0" in run(*play)
         pods.write(("settings: {", "settings: {slowlog-max-len: 77, "))
-        assert "changed=1" in run(*play, "-e", '{"kubernetes_allow": ["takes-over-fields"]}')
+        assert "changed=1" in run(*play, "-e", '{"shardwright_allow": ["takes-over-fields"]}')
         assert [c.config_get("slowlog-max-len")["slowlog-max-len"] for c in pods.clients()] == ["77"] * 6
 
 

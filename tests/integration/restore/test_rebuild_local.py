@@ -74,11 +74,11 @@ def test_the_roles_bring_sentinels_back_with_all_databases(tmp_path: Path) -> No
             made.at(made.primary()).mset(KEYS)
             made.client.master_for("cache", db=3).set("third", 3, ex=3_600)
             made.at(made.primary()).function_load(LIBRARY)
-            play(made, "backup", "backup_to")
+            play(made, "backup", "shardwright_to")
             assert sum(made.at(port).info("stats")["sync_full"] for port in made.replicas()) == 1
             lose_all_hosts(made)
             with clients_at_the_door(made.ports) as entered:
-                play(made, "restore", "restore_from")
+                play(made, "restore", "shardwright_from_backup")
             assert min(keys for _, keys in entered) >= len(KEYS)
             assert [made.at(port).mget([*KEYS]) for port in ports] == [[*KEYS.values()]] * 3
             assert 0 < made.client.master_for("cache", db=3).ttl("third") <= 3_600

@@ -12,7 +12,7 @@ from tests.kit.projects.environments import ROOT, Environment, Result
 
 BIN = Path(os.environ.get("SHARDWRIGHT_TEST_ANSIBLE") or Path(sys.executable).parent)
 """Where Ansible's programs are. To test another version, see `other_ansibles.py`."""
-SITE = ROOT / "roles" / "site.yml"
+SITE = "shardwright.deploy.site"
 
 
 class Played(Environment):

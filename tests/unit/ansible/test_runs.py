@@ -34,14 +34,13 @@ def test_a_short_preview_names_the_option_of_ansible_that_shows_all(cluster: Pla
     assert (" more (--diff)" in output, "--full" in output) == (True, False)
 
 
-def test_prune_has_a_variable_of_its_own_and_warns_of_the_shared_one(cluster: PlayCluster) -> None:
+def test_prune_has_a_variable_of_its_own(cluster: PlayCluster) -> None:
     variables = cluster.play.variables["local"]
     variables["shardwright_keep"] = "many"
-    with pytest.raises(ShardwrightError, match="many"):
-        carry_out(cluster, "prune", {"local": {}})
-    assert "set shardwright_prune_keep" in cluster.play.printed[0]
-    variables["shardwright_prune_keep"] = 0
     assert not carry_out(cluster, "prune", {"local": {}})["changed"]
+    variables["shardwright_prune_keep"] = "few"
+    with pytest.raises(ShardwrightError, match="few"):
+        carry_out(cluster, "prune", {"local": {}})
 
 
 def test_drift_fails_in_check_mode_too_with_its_verdict_and_a_code(cluster: PlayCluster) -> None:

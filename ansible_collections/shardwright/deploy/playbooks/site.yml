@@ -20,15 +20,8 @@
     - name: Deploy
       tags: [storage, host, cluster]
       when: not shardwright_in_parts
-      block:
-        - name: Run the role deploy
-          ansible.builtin.import_role:
-            name: shardwright.deploy.deploy
-
-        - name: Keep the result under the name that the role cluster gives it
-          ansible.builtin.set_fact:
-            cluster_formed: "{{ deploy_result }}"
-          run_once: true # noqa: run-once[task]
+      ansible.builtin.import_role:
+        name: shardwright.deploy.deploy
 
     - name: Only mount storage
       tags: [storage]

@@ -20,7 +20,7 @@
     - name: Verify the cluster
       shardwright.deploy.verify_cluster:
         deep: "{{ shardwright_deep | default(false) }}"
-        reports: "{{ shardwright_reports | default(cluster_reports) | default('reports') }}"
+        reports: "{{ shardwright_reports | default('reports') }}"
         results: [host_looked]
       run_once: true
       register: cluster_verified

@@ -70,6 +70,10 @@ class Play(Variables, Protocol):
     pid: int
     directory: Path
 
+    def written(self, host: str, name: str) -> Any:
+        """The value of a variable before it is templated; None if it is not defined."""
+        ...
+
     def environment_of(self, host: str) -> Mapping[str, str]:
         """The `environment:` keyword, templated for this host. It lacks what needs a variable that the host lacks."""
         ...

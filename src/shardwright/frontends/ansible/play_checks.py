@@ -6,12 +6,13 @@ would then be changed before all are inspected, and a first batch would wait for
 
 from __future__ import annotations
 
-from collections.abc import Collection
+from collections.abc import Collection, Iterable
 from pathlib import Path
 
+from shardwright.app.options.removed_names import refuse_removed, successors
 from shardwright.app.options.run_options import read_consents
-from shardwright.errors import PlanError
-from shardwright.frontends.ansible.play import Variables
+from shardwright.errors import PlanError, unchanged
+from shardwright.frontends.ansible.play import Play, Variables
 from shardwright.frontends.ansible.runs import option_names
 from shardwright.model.run import Command
 from shardwright.report import ledger
@@ -79,6 +80,25 @@ def refuse_other_options(play: Variables, host: str) -> None:
     if given := [f"shardwright_{name}" for name in names if play.variable(host, f"shardwright_{name}") is not None]:
         text = f"{', '.join(given)} is set, but the roles storage, host and cluster have no such option"
         raise PlanError("option-refused", text, hint="use the role shardwright.deploy.deploy, or site without --tags")
+
+
+def refuse_removed_variables(play: Play, role: str, hosts: Iterable[str]) -> None:
+    """Rejects variables that this role no longer reads, if a run without them could do harm.
+
+    Raises:
+        PlanError: ``option-refused``.
+    """
+    reader, given = f"role {role}", set()
+    for host in hosts:
+        for name, successor in successors(reader).items():
+            if play.written(host, name) in (None, "", []):
+                continue
+            # Nothing is lost if the successor has the same value, as in  shardwright_spec: "{{ cluster_spec }}"
+            value = play.variable(host, successor)
+            if value is None or value != play.variable(host, name):
+                given.add(name)
+    with unchanged():
+        refuse_removed(reader, given)
 
 
 def _refused(found: str, hint: str) -> PlanError:

@@ -66,8 +66,7 @@ def carry_out(cluster: PlayCluster, verb: str, arguments: Mapping[str, Mapping[s
     Args:
         cluster: the cluster of the play.
         verb: a verb that has a role.
-        arguments: those of the task, for each host whose variables give the other options. The one that is called
-            `arguments` has those of the command line.
+        arguments: those of the task, for each host whose variables give the other options.
 
     Raises:
         ShardwrightError: the run was refused, or has failed. An unhealthy cluster is a result with `failed`.
@@ -80,7 +79,7 @@ def carry_out(cluster: PlayCluster, verb: str, arguments: Mapping[str, Mapping[s
     dry = values.pop("dry")
     request = _request(cluster, command, values, dry=dry)
 
-    # The roles backup and restore ran the command line once, so released plays give them no hosts, or no become.
+    # A role with a login of its own works on the whole cluster, also from localhost or without become.
     limited = is_limited(play, verb) and cluster.is_in_inventory()
     hosts = None if role.own_login and not limited else [member.name for member in cluster.in_play()]
     if hosts == [] and cluster.environment.spec.hosts:
@@ -112,20 +111,9 @@ def skipped(play: Play, cluster: str = "the cluster") -> Result:
 def _options(play: Play, host: str, verb: str, given: Mapping[str, Any]) -> dict[str, Any]:
     """The options as this host has them, and `dry`."""
     values = {name: given.get(name) for name in option_names(verb)}
-    values |= {name: _variable(play, host, verb, name) for name, value in values.items() if value is None}
+    values |= {name: play.variable(host, variable_of(verb, name)) for name, value in values.items() if value is None}
     values["dry"] = play.check and not VERBS[Command(verb)].only_reads
-    for name, value in _flags(given.get("arguments") or (), verb):
-        values[name] = [*(values["allow"] or ()), value] if name == "allow" else value
     return values
-
-
-def _variable(play: Play, host: str, verb: str, option: str) -> Any:
-    """The value of an option's variable. A role that has got a variable of its own still reads the shared one."""
-    own, shared = variable_of(verb, option), f"shardwright_{option}"
-    value = play.variable(host, own)
-    if value is None and shared in role_of(verb).older_names and (value := play.variable(host, shared)) is not None:
-        play.warn(f"{shared} means something else to another role; for the role {verb}, set {own}")
-    return value
 
 
 def _worded(verb: str, text: str) -> str:
@@ -269,7 +257,7 @@ def _preview(cluster: PlayCluster, request: Request, front_end: FrontEnd) -> tup
 def _request(cluster: PlayCluster, command: Command, values: dict[str, Any], *, dry: bool) -> Request:
     schedule = cluster.environment.spec.backup
     if command is Command.BACKUP and values["to"] is None and schedule is not None:
-        declared = _flags(("--to", schedule.directory, "--keep", str(schedule.keep), *schedule.options), command)
+        declared = _backup_flags(("--to", schedule.directory, "--keep", str(schedule.keep), *schedule.options))
         values = values | {name: value for name, value in declared if values[name] is None}
     request = parse_request(command, values, dry=dry)
     if values.get("out") is None:
@@ -279,22 +267,18 @@ def _request(cluster: PlayCluster, command: Command, values: dict[str, Any], *, 
     return replace(request, out=OPTIONS["out"].read("out", values["out"]))
 
 
-def _flags(arguments: Sequence[str], verb: str) -> Iterator[tuple[str, object]]:
-    """The options in arguments of the command line: ``--keep 7``, ``--keep=7``, ``--resume``, ``--data keep=7``."""
-    words = iter(arguments)
+def _backup_flags(arguments: Sequence[str]) -> Iterator[tuple[str, object]]:
+    """The options in the flags that a spec has for its backups: ``--keep 7``, ``--keep=7``, ``--resume``."""
+    words, names = iter(arguments), option_names(Command.BACKUP)
     for word in words:
         flag, joined, value = word.partition("=")
-        if flag == "--data":
-            flag, joined, value = f"--{value or next(words, '')}".partition("=")
         name = flag.removeprefix("--").replace("-", "_")
-        name = "from_backup" if name == "from" else name
-        if not flag.startswith("--") or name not in (*option_names(verb), "dry"):
-            hint = f"one of: {', '.join(option_names(verb))}"
-            raise PlanError("option-refused", f"{verb} has no option {flag}", hint=hint)
-        if name == "dry" or not (joined or OPTIONS[name].metavar):
-            yield name, True
+        if not flag.startswith("--") or name not in names:
+            raise PlanError("option-refused", f"backup has no option {flag}", hint=f"one of: {', '.join(names)}")
+        if joined:
+            yield name, value
         else:
-            yield name, value if joined else next(words, "")
+            yield name, next(words, "") if OPTIONS[name].metavar else True
 
 
 class _Lines(io.StringIO):

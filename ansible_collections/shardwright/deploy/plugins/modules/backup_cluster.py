@@ -55,10 +55,6 @@ options:
   reports:
     description: "Directory of the reports. Default: reports."
     type: path
-  arguments:
-    description: More options, as arguments of C(shardwright backup).
-    type: list
-    elements: str
 extends_documentation_fragment:
   - shardwright.deploy.action
   - shardwright.deploy.action.run

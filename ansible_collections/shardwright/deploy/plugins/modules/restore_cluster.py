@@ -69,10 +69,6 @@ options:
   server:
     description: "Server program on the control machine that reads snapshots. Default: the bundled one."
     type: path
-  arguments:
-    description: More options, as arguments of C(shardwright restore).
-    type: list
-    elements: str
 extends_documentation_fragment:
   - shardwright.deploy.action
   - shardwright.deploy.action.run

@@ -5,6 +5,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 from contextlib import closing
+from pathlib import Path
 
 from ansible.errors import AnsibleActionFail, AnsibleError, AnsibleUndefinedVariable
 from ansible.plugins.action import ActionBase
@@ -39,6 +40,7 @@ else:
     by_host = cluster = conditions = hosts = play_checks = None
 
 STAGES = ("engine", "mounts", "ownership", "firewall", "files", "kernel", "services", "identities")
+ROLES = Path(__file__).resolve().parents[2] / "roles"
 
 
 class Action(ActionBase):
@@ -133,6 +135,7 @@ class Acting(Action):
     def work(self):
         """The result of the task. Raises the errors of shardwright."""
         self.apply_condition()
+        self.refuse_removed_variables(self.play.hosts)
         self.sources = self.specs_of(self.play.hosts)
         if not self.sources:
             return self.without_spec()
@@ -143,6 +146,12 @@ class Acting(Action):
         with closing(found.connections):
             self.host = found.leader() or self.play.host
             return self.act(found, self.arguments(found))
+
+    def refuse_removed_variables(self, hosts):
+        """Refuse them in a task of our own roles. In the user's tasks and roles, such names are the user's."""
+        role = Path(self.variables.get("role_path", "")).resolve()
+        if role.parent == ROLES:
+            play_checks.refuse_removed_variables(self.play, role.name, hosts)
 
     def apply_condition(self):
         """Keep only the hosts for which the user's `when` is true. Refuses one that this action can't obey."""
@@ -280,6 +289,7 @@ class ActingOnHost(Acting):
     def work(self):
         """The result of the task on this host."""
         self.host = self.play.host
+        self.refuse_removed_variables([self.host])
         if not (source := self.spec_of(self.host)):
             return results.outside() if any(map(self.spec_of, self.play.hosts)) else self.without_spec()
         if members.is_left_out(self.play, source):
@@ -306,10 +316,7 @@ class Running(Acting):
     @property
     def OPTIONS(self):
         """The options of the verb."""
-        options = {name: {"type": "raw"} for name in runs.option_names(self.VERB)}
-        if runs.role_of(self.VERB).takes_arguments:
-            options["arguments"] = {"type": "list", "elements": "str"}
-        return options
+        return {name: {"type": "raw"} for name in runs.option_names(self.VERB)}
 
     @property
     def needs_hosts(self):

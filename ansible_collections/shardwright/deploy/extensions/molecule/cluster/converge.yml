@@ -5,4 +5,4 @@
   roles:
     - role: shardwright.deploy.cluster
       vars:
-        cluster_reports: "{{ lookup('ansible.builtin.env', 'MOLECULE_EPHEMERAL_DIRECTORY') }}/reports"
+        shardwright_reports: "{{ lookup('ansible.builtin.env', 'MOLECULE_EPHEMERAL_DIRECTORY') }}/reports"

@@ -52,14 +52,3 @@ argument_specs:
       shardwright_reports:
         description: "Directory of the reports. Default: reports."
         type: path
-      backup_spec:
-        description: Older name of C(shardwright_spec).
-        type: raw
-      backup_to:
-        description: Older name of C(shardwright_to).
-        type: path
-      backup_options:
-        description: More options, as arguments of C(shardwright backup).
-        type: list
-        elements: str
-        default: []

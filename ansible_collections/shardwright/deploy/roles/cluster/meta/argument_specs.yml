@@ -24,16 +24,3 @@ argument_specs:
         type: list
         elements: str
         default: [storage_mounted, host_looked, host_prepared, host_started]
-      cluster_spec:
-        description: Older name of C(shardwright_spec).
-        type: raw
-      cluster_allow:
-        description: Older name of C(shardwright_allow).
-        type: list
-        elements: str
-      cluster_restart:
-        description: Older name of C(shardwright_restart).
-        type: bool
-      cluster_reports:
-        description: Older name of C(shardwright_reports).
-        type: path

@@ -6,7 +6,6 @@
 
 - name: Back up nodes.conf
   shardwright.deploy.save_nodes_conf:
-    spec: "{{ cluster_spec }}"
     formed: "{{ cluster_formed }}"
     looked: "{{ host_looked | default({}) }}"
   any_errors_fatal: true
@@ -14,10 +13,8 @@
 
 - name: Finish the configuration of servers whose persistence changed live
   shardwright.deploy.configure_host:
-    spec: "{{ cluster_spec }}"
     stages: [files]
     settled: true
-    allow: "{{ cluster_allow }}"
     looked: "{{ host_looked | default({}) }}"
   any_errors_fatal: true
   when: not ansible_check_mode

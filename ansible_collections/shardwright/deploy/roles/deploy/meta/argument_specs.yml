@@ -62,26 +62,3 @@ argument_specs:
       shardwright_out:
         description: In check mode, save the plan to this file.
         type: path
-      cluster_spec:
-        description: Older name of C(shardwright_spec).
-        type: raw
-      host_spec:
-        description: Older name of C(shardwright_spec).
-        type: raw
-      cluster_allow:
-        description: Older name of C(shardwright_allow).
-        type: list
-        elements: str
-      host_allow:
-        description: Older name of C(shardwright_allow).
-        type: list
-        elements: str
-      cluster_restart:
-        description: Older name of C(shardwright_restart).
-        type: bool
-      cluster_reports:
-        description: Older name of C(shardwright_reports).
-        type: path
-      host_apt_lock_wait:
-        description: Older name of C(shardwright_apt_lock_wait).
-        type: int

@@ -17,13 +17,3 @@ argument_specs:
         description: Hazards that you allow, by name. The error message tells you the name.
         type: list
         elements: str
-      host_spec:
-        description: Older name of C(shardwright_spec).
-        type: raw
-      host_apt_lock_wait:
-        description: Older name of C(shardwright_apt_lock_wait).
-        type: int
-      host_allow:
-        description: Older name of C(shardwright_allow).
-        type: list
-        elements: str

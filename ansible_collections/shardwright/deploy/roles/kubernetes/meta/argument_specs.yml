@@ -19,16 +19,3 @@ argument_specs:
       shardwright_reports:
         description: Directory of the reports, on the control machine. Default is C(reports).
         type: path
-      kubernetes_spec:
-        description: Older name of C(shardwright_spec).
-        type: raw
-      kubernetes_allow:
-        description: Older name of C(shardwright_allow).
-        type: list
-        elements: str
-      kubernetes_restart:
-        description: Older name of C(shardwright_restart).
-        type: bool
-      kubernetes_reports:
-        description: Older name of C(shardwright_reports).
-        type: path

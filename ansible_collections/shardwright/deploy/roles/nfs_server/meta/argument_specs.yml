@@ -22,16 +22,16 @@ argument_specs:
         type: list
         elements: str
       nfs_server_spec:
-        description: Older name of C(shardwright_spec).
+        description: Short name of C(shardwright_spec).
         type: raw
       nfs_server_name:
-        description: Older name of C(shardwright_nfs_server_name).
+        description: Short name of C(shardwright_nfs_server_name).
         type: str
       nfs_server_kind:
-        description: Older name of C(shardwright_nfs_server_kind).
+        description: Short name of C(shardwright_nfs_server_kind).
         type: str
         choices: [ganesha, kernel]
       nfs_server_backup_clients:
-        description: Older name of C(shardwright_nfs_server_backup_clients).
+        description: Short name of C(shardwright_nfs_server_backup_clients).
         type: list
         elements: str

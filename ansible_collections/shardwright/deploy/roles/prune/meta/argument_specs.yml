@@ -17,6 +17,3 @@ argument_specs:
       shardwright_reports:
         description: "Directory of the reports. Default: reports."
         type: path
-      shardwright_keep:
-        description: Older name of C(shardwright_prune_keep).
-        type: int

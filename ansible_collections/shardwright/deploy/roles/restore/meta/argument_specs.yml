@@ -66,14 +66,3 @@ argument_specs:
       shardwright_server:
         description: "Server program on the control machine that reads snapshots. Default: the bundled one."
         type: path
-      restore_spec:
-        description: Older name of C(shardwright_spec).
-        type: raw
-      restore_from:
-        description: Older name of C(shardwright_from_backup).
-        type: path
-      restore_options:
-        description: More options, as arguments of C(shardwright restore).
-        type: list
-        elements: str
-        default: []

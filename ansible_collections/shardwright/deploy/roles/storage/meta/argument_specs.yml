@@ -14,6 +14,3 @@ argument_specs:
         description: Hazards that you allow, by name. The error message tells you the name.
         type: list
         elements: str
-      storage_spec:
-        description: Older name of C(shardwright_spec).
-        type: raw

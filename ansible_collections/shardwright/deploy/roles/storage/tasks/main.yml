@@ -1,11 +1,9 @@
 ---
 - name: Look at the hosts before anything is mounted
   shardwright.deploy.inspect_host:
-    spec: "{{ storage_spec }}"
     stages: [mounts]
-    allow: "{{ cluster_allow | default([]) }}"
     lock: true
-    reports: "{{ shardwright_reports | default(cluster_reports) | default(omit) }}"
+    reports: "{{ shardwright_reports | default(omit) }}"
   any_errors_fatal: true
   register: storage_looked
 
@@ -16,9 +14,7 @@
 
 - name: Mount storage
   shardwright.deploy.configure_host:
-    spec: "{{ storage_spec }}"
     stages: [mounts]
     looked: "{{ storage_looked }}"
-    allow: "{{ cluster_allow | default([]) }}"
   any_errors_fatal: true
   register: storage_mounted

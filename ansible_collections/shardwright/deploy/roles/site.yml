@@ -1,1 +1,0 @@
-../playbooks/site.yml
