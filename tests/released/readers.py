@@ -4,11 +4,13 @@ import shutil
 import subprocess
 from contextlib import closing, contextmanager
 
+import click
 from tests.kit.fake_cluster.clock import VirtualClock
 from tests.kit.kubernetes.api_server import api_server
 from tests.kit.ports import fixed_ports
 from tests.released.marks import SPACE
 
+from shardwright.frontends.cli import main
 from shardwright.model.script_output import Output
 from shardwright.platforms.hosts.bundle.lookup import default_bundle
 from shardwright.platforms.kubernetes.control.client.api import Api
@@ -61,3 +63,18 @@ def disk_of(directory):
     now = max(path.stat().st_mtime for path in directory.iterdir()) + 60
     lines = [f"clock {now}" if line.startswith("clock ") else line for line in output.splitlines()]
     return parse_disk(lines, str(directory), sent=now, received=now)
+
+
+def parse_command(words):
+    """The name and the options of today's command for these words. It runs nothing. Raises `click.UsageError`."""
+    command, names = main, []
+    while isinstance(command, click.Group):
+        if names == ["backup"] and words[0] not in command.commands:
+            words = ["create", *words]
+        name, command, words = command.resolve_command(click.Context(command), words)
+        names.append(name)
+    context = click.Context(command, **command.context_settings)
+    options, extra, _ = command.make_parser(context).parse_args(words)
+    if extra:
+        raise click.UsageError(f"unexpected arguments: {extra}")
+    return " ".join(names), options

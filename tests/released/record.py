@@ -79,7 +79,7 @@ def check_out(version, code=CODE):
     return package
 
 
-def write_project(project, commands):
+def write_project(project):
     project.init(more="tls: true\n" if any(CODE.glob("docs/**/tls.md")) else "")
     hosts = [word for n in (1, 2, 3) for word in ("--host", f"cache-{n}=192.0.2.{n}@zone-{n}")]
     project.shardwright("init", "fleet", "--engine", "valkey", *hosts)
@@ -94,7 +94,7 @@ def write_project(project, commands):
         for key, value in KEYS.items():
             cluster.set(key, value)
         cluster.expireat("key:0", 4_102_444_800)
-    if "shardwright backup" in commands:
+    if project.version != "0.1.0":
         project.shardwright("backup", project.name, "--to", "backups")
         project.run("age-keygen", "-o", "age.key")
         (project.directory / "age.pub").write_text(project.run("age-keygen", "-y", "age.key").stdout)
@@ -129,7 +129,7 @@ def record(version, host_files):
     old = version == "0.1.0"
     project.python(SMALL_BUNDLE, "shardwright.engines.bundle" if old else "shardwright.platforms.hosts.bundle")
     try:
-        write_project(project, project.commands())
+        write_project(project)
         with project.edited():
             project.shardwright("plan", project.name, "--out", "plan.json", exits=(0, 4))
     finally:

@@ -197,8 +197,15 @@ def test_the_reconciler_reads_the_spec_of_a_helm_release(project, tmp_path):
 
 
 @needs_helm
+def test_the_chart_refuses_an_image_that_needs_wider_rights(tmp_path):
+    with pytest.raises(AssertionError, match=r"image is \S+:0\.5\.0, .* Set image to"):
+        unpack("0.5.0", tmp_path).render_chart(HELM, "today")
+
+
+@needs_helm
 def test_the_chart_upgrades_a_release_with_its_values(project):
     """The ConfigMap is immutable, and with another text the tokens of all consents would end."""
+    project.set_image("helm")
     before, today = objects(project.directory / "helm/rendered"), project.render_chart(HELM, "today")
     assert before.keys() - today.keys() == set()
     assert of_kind(today, "ConfigMap")["data"] == of_kind(before, "ConfigMap")["data"]

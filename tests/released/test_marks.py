@@ -136,6 +136,7 @@ def test_the_jobs_of_a_helm_release(project, tmp_path):
 
 @needs_helm
 def test_the_chart_keeps_the_schedules_and_the_place_of_backups(project):
+    project.set_image("helm-backups")
     before = objects(project.directory / "helm-backups/rendered")
     today = project.render_chart(HELM, "today", "helm-backups/values.yaml")
     account = "spec.serviceAccountName: cache-reconciler"  # since 0.5.0, the jobs have their own

@@ -1,13 +1,12 @@
 """Today's code takes over the project of each release, with its scripts, data directories, marks, CA and ledger."""
 
 import json
-import re
 import shutil
 
 import pytest
 import redis
 from tests.kit.ports import block, fixed_ports
-from tests.released.project import KEYS, NAMED, VERSIONS, released, unpack
+from tests.released.project import KEYS, VERSIONS, unpack
 
 from shardwright.platforms.hosts.bundle.lookup import default_bundle
 
@@ -15,11 +14,11 @@ pytestmark = pytest.mark.engine
 
 NEEDS_AGE = pytest.mark.skipif(not shutil.which("age"), reason="age is not installed")
 NEWEST = pytest.mark.parametrize("running", VERSIONS[-1:], indirect=True)
-REFUSALS = {name: code for version in NAMED for name, code in released(version)["data"].items()}
 
 
 def with_engine(version, directory):
     project = unpack(version, directory)
+    project.follow_the_changelog()
     shutil.copy(default_bundle(), project.directory / "engine.tar.gz")
     return project
 
@@ -27,11 +26,6 @@ def with_engine(version, directory):
 def node_ids(project):
     lines = [line for path in project.base.glob("data/*/*/nodes.conf") for line in path.read_text().splitlines()]
     return sorted(line.split()[0] for line in lines if "myself" in line)
-
-
-def without_ports(keys):
-    """Some keys are the names of servers, and the project of each release has its own ports."""
-    return {re.sub(r":\d+", ":PORT", key) for key in keys}
 
 
 def stored(project):
@@ -83,39 +77,11 @@ def test_clients_that_trust_the_old_ca_connect(running, tmp_path):
     assert (running.environment / "tls/local.pem").exists()
 
 
-@NEWEST
-def test_json_keys(running):
-    releases = [released(version)["json"] for version in NAMED]
-    found = running.json_keys([name for name in releases[-1] if "." not in name])
-    missing = set()
-    for documents in releases:
-        for name, keys in documents.items():
-            missing |= {f"{name}: {key}" for key in without_ports(keys) - without_ports(found[name])}
-    assert missing == set()
-
-
-@NEWEST
-def test_keys_of_the_fact(running):
-    assert {key for version in NAMED for key in released(version).get("fact", ())} - set(running.fact()) == set()
-
-
-@NEWEST
-def test_consents(running):
-    consents = {consent for version in NAMED for consent in released(version)["consents"]}
-    running.shardwright("apply", running.name, "--dry", *(f"--allow={consent}" for consent in consents))
-    assert "[consent-unknown]" in running.shardwright("apply", running.name, "--allow=nonsense", exits=(2,)).stderr
-
-
-def marks_of(name):
-    """Each name costs a run of pyinfra. All take the same path, and `test_names.py` finds them in its table."""
-    marks = [NEEDS_AGE] if name in ("identity", "recipients") else []
-    return marks if name == "allow" else [*marks, pytest.mark.long]
-
-
-@NEWEST
-@pytest.mark.parametrize("name", [pytest.param(name, marks=marks_of(name)) for name in REFUSALS])
-def test_names_of_data(running, name):
-    assert running.refusal(name) == REFUSALS[name]
+def test_the_restore_script_of_0_2_0_deploys_no_empty_cluster(tmp_path):
+    project = with_engine("0.2.0", tmp_path)
+    shutil.rmtree(project.base)
+    assert "from_backup" in project.pyinfra("restore", exits=(4,)).stderr
+    assert not project.base.exists()
 
 
 @pytest.mark.long

@@ -9,13 +9,33 @@ from tests.docs.pages import blocks
 from tests.kit.fake_kubernetes.api import merged
 from tests.kit.pods.helm import CHART, needs_helm, rendered, template
 from tests.kit.projects.environments import ROOT
-from tests.released.project import helm_values
 
 from shardwright.errors import SpecError
 from shardwright.spec.load import loads
 
 pytestmark = needs_helm
 MANUAL = (ROOT / "docs/migrate/helm-migration.md").read_text()
+
+
+def helm_values(chart):
+    """The values that a chart's schema names, such as ``.cluster.shards``, and their choices."""
+    schema = json.loads((chart / "values.schema.json").read_text())
+
+    def names(node, path):
+        if not isinstance(node, dict):
+            return
+        if "$ref" in node:
+            yield from names(schema["$defs"][node["$ref"].rpartition("/")[2]], path)
+        yield from (f"{path}={json.dumps(choice)}" for choice in node.get("enum", ()))
+        for name, inner in node.get("properties", {}).items():
+            yield f"{path}.{name}"
+            yield from names(inner, f"{path}.{name}")
+        yield from names(node.get("items"), f"{path}[]")
+        yield from names(node.get("additionalProperties"), f"{path}.*")
+        for inner in (*node.get("anyOf", ()), *node.get("oneOf", ()), *node.get("allOf", ())):
+            yield from names(inner, path)
+
+    return sorted(set(names(schema, "")))
 
 
 def test_each_misplaced_value_is_told_its_place_at_once():
