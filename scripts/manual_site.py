@@ -21,11 +21,6 @@ ROOT = Path(__file__).resolve().parents[1]
 INDEX = Path("docs/README.md")
 _LINK = re.compile(r"\]\((?!https?:)([^)#\s]+)[^)]*\)")
 _STEP_WITH_BLOCKS = re.compile(r"^\d\. .*\n(?: {3}.*\n)*(?:\n(?: {3}.*\n)+)+", re.MULTILINE)
-_REDIRECT = """<!doctype html>
-<title>Moved</title>
-<script>location.replace("{target}" + location.hash)</script>
-<a href="{target}">This page has moved.</a>
-"""
 _STYLE = """\
 .md-typeset pre > code { white-space: pre-wrap; overflow-wrap: anywhere }
 .md-typeset table code { word-break: normal; overflow-wrap: normal }
@@ -57,21 +52,12 @@ def build_site(root: Path, output: Path) -> str:
             return click.unstyle(done.stdout + done.stderr)
         shutil.rmtree(output, ignore_errors=True)
         shutil.copytree(Path(scratch, "site"), output)
-    _write_redirects(root, output)
     return ""
 
 
 def _indent_step(step: re.Match[str]) -> str:
     """Forges indent the blocks of a numbered step by three spaces. Zensical needs four, and empty lines around it."""
     return "\n" + step[0].replace("\n ", "\n  ") + "\n"
-
-
-def _write_redirects(root: Path, output: Path) -> None:
-    """Let docs/NAME/ lead to docs/FOLDER/NAME/, with the anchor. Up to 0.5.0, pages had the shorter address."""
-    for page in root.glob("docs/*/*.md"):
-        redirect = output / "docs" / page.stem / "index.html"
-        redirect.parent.mkdir(exist_ok=True)
-        redirect.write_text(_REDIRECT.format(target=f"../{page.parent.name}/{page.stem}/"))
 
 
 def _links(root: Path, page: Path, text: str) -> list[Path]:

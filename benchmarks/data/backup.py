@@ -100,7 +100,7 @@ def measured(keys: int, rounds: int) -> tuple[Figures, Figures]:
             with writing(made, p99["`valkey-cli --rdb`"]):
                 seconds["`valkey-cli --rdb`"].append(downloaded(made, Path(name)).wall)
             with refilled(made, keys):
-                words = ("restore", name, "--from", f"{name}/sets", "--allow", "serves-partial-data")
+                words = ("restore", name, "--from", f"{name}/sets", "--into=running", "--allow=serves-partial-data")
                 seconds["`shardwright restore`, copying keys"].append(timed(SHARDWRIGHT, *words))
             newest = str(max(Path(name, "sets").iterdir()))
             seconds["`shardwright restore`, seed boot"].append(deployed(keys, "restore", ".", "--from", newest))

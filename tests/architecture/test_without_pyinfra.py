@@ -16,7 +16,7 @@ class Absent:
 sys.meta_path.insert(0, Absent())
 import shardwright
 
-NEED_PYINFRA = tuple(f"shardwright.{name}" for name in ("hosts", "inventory", "facts", "deploys", "frontends.pyinfra"))
+NEED_PYINFRA = tuple(f"shardwright.{name}" for name in ("inventory", "facts", "deploys", "frontends.pyinfra"))
 
 def walk(package):
     for found in pkgutil.iter_modules(package.__path__, package.__name__ + "."):

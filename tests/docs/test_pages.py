@@ -46,7 +46,7 @@ def test_the_index_names_every_page() -> None:
 
 
 def test_no_two_pages_have_the_same_name() -> None:
-    """`explain` and the site's redirects find a page without its folder."""
+    """`explain` finds a page without its folder."""
     names = [page.stem for page in DOCS.rglob("*.md")]
     assert [name for name in names if names.count(name) > 1] == []
 

@@ -17,7 +17,6 @@ def test_every_page_is_in_the_navigation_and_the_search(tmp_path: Path) -> None:
     assert wanted - linked == set()
     searched = (tmp_path / "search.json").read_text()
     assert [page for page in wanted if f'"{page}' not in searched] == []
-    assert 'replace("../operate/tls/" + location.hash)' in (tmp_path / "docs/tls/index.html").read_text()
 
 
 def test_numbered_steps_keep_their_commands_and_numbers(tmp_path: Path) -> None:

@@ -31,4 +31,4 @@ def test_the_warning_ends_with_the_takeover(tmp_path: Path) -> None:
             assert "server-unguarded" not in succeeds(f"shardwright verify {name}", project)
             assert at(port).get("kept") == "yes"
         finally:
-            prints(f"shardwright remove {name} --data confirm_data={name}", project)
+            prints(f"shardwright remove {name} --data delete_data={name}", project)

@@ -20,7 +20,7 @@ from tests.kit.repeating import repeating
 pytestmark = pytest.mark.engine
 KEYS = {f"k{n}": b"saved" for n in range(12)}
 BACKUP, VERIFY = "shardwright backup create . --to sets", "shardwright verify ."
-RESTORE = "shardwright restore . --from sets --allow serves-partial-data"
+RESTORE = "shardwright restore . --from sets --into running --allow serves-partial-data"
 
 
 @pytest.fixture(scope="module")

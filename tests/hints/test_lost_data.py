@@ -70,7 +70,9 @@ def test_all_lists_of_nodes_are_lost(local: Local) -> None:
 
 
 def test_a_restore_of_lost_shards_when_none_is_left(lost: Local) -> None:
-    succeeds(advised("no-shard-left", prints(f"{RESTORE} --allow loses-shard", lost), "shardwright"), lost)
+    succeeds(
+        advised("no-shard-left", prints(f"{RESTORE} --into lost-shards --allow loses-shard", lost), "shardwright"), lost
+    )
     succeeds(RESTORE, lost)
     assert has_all_keys(lost)
 

@@ -40,7 +40,7 @@ def test_the_keys_of_a_lost_shard_come_back_to_the_other_shards(tmp_path: Path) 
         wants(3)
         left_over = [client("127.0.0.1", port) for port in local.ports]
         wait_for(lambda: all(int(one.cluster("info")["cluster_slots_fail"]) for one in left_over))
-        said = local.shardwright("restore", ".", "--from", "sets", "--allow", "loses-shard").err
+        said = local.shardwright("restore", ".", "--from", "sets", "--into=lost-shards", "--allow=loses-shard").err
         succeeds(advised("no-server-for-shard", said, "shardwright deploy"), local)
         assert None in clients().mget_nonatomic([*KEYS])
         succeeds(advised("no-server-for-shard", said, "shardwright restore").replace("DIRECTORY", "sets"), local)

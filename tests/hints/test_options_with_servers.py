@@ -100,7 +100,7 @@ def test_a_snapshot_of_a_newer_engine_is_read_by_that_engine(me: QuickProject) -
 def test_deleted_keys_come_back_although_no_shard_is_lost(me: QuickProject) -> None:
     me.does(f"{BACKUP} --to backups")
     me.client().delete("kept")
-    printed = me.says(f"shardwright restore {HERE} --from backups --allow loses-shard")
+    printed = me.says(f"shardwright restore {HERE} --from backups --into lost-shards --allow loses-shard")
     command = advised("not-restored", printed, "shardwright")
     assert me.client().get("kept") is None
     for shard in ("shard-1", "shard-2", "shard-3"):

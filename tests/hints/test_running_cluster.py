@@ -191,7 +191,7 @@ CASES = {
     "keys in the way": Case(
         "restore-not-empty",
         back_up_and_write,
-        f"shardwright restore {HERE} --from backups --allow serves-partial-data",
+        f"shardwright restore {HERE} --from backups --into running --allow serves-partial-data",
         "--",
         lambda project: project.client().get("kept") == "yes",
     ),
@@ -211,8 +211,8 @@ CASES = {
     "wrong name": Case(
         "confirmation-differs",
         nothing,
-        f"shardwright remove {HERE} --data confirm_data=other",
-        "--confirm-data",
+        f"shardwright remove {HERE} --data delete_data=other",
+        "--delete-data",
         keys_are_gone,
     ),
 }

@@ -53,10 +53,8 @@ the StatefulSets and pods that read a volume have random names, and the values d
 {{- define "shardwright.rules" -}}
 {{- $names := include "shardwright.ownNames" . | fromJson -}}
 {{- $forwards := eq (.Values.cluster.kubernetes.access | default "direct") "port-forward" -}}
-{{- /* --reuse-values keeps the old image. Up to 0.5.0, it lists Secrets, and refuses to work with rights by name. */ -}}
 {{- if regexMatch ":0\\.[345]\\.0([-@]|$)" (toString .Values.image) -}}
-{{- $names = dict }}
-- {apiGroups: [""], resources: [secrets], verbs: [list]}
+  {{- fail (printf "image is %s, which can't work with this chart's rights. Set image to that of release %s" .Values.image .Chart.Version) -}}
 {{- end -}}
 {{- range $rule := (.Files.Get "role-rules.yaml" | fromYaml).rules -}}
   {{- range $resource := $rule.resources -}}

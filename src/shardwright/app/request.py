@@ -52,7 +52,6 @@ class Request:
     signers: Path | None = None
     server: Path | None = None
     delete_data: str | None = None
-    confirm_data: str | None = None
     keep: int | None = None
     drill: DrillKind = DrillKind.PROCESS
     drill_target: str = ""
@@ -86,8 +85,8 @@ class Request:
 
     @property
     def deletes_data(self) -> bool:
-        """Whether a removal deletes the data, too. The option has two names."""
-        return self.delete_data is not None or self.confirm_data is not None
+        """Whether a removal deletes the data, too."""
+        return self.delete_data is not None
 
     @property
     def chooses_keys(self) -> bool:

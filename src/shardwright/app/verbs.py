@@ -271,7 +271,7 @@ VERBS: Mapping[Command, Verb] = {
     ),
     Command.REMOVE: Verb(
         "remove",
-        ("allow", "delete_data", "confirm_data", "reports"),
+        ("allow", "delete_data", "reports"),
         "remove:remove",
         ends=("restore-not-empty",),
         function="remove",

@@ -55,7 +55,7 @@ def _password(security: Security, cluster: str) -> Secret:
         hint = choices(
             "add security.password to cluster.yml",
             "deploy with the consent starts-empty, keep clients out yourself, and run: "
-            f"shardwright restore {ENVIRONMENT} --from FOLDER --allow serves-partial-data",
+            f"shardwright restore {ENVIRONMENT} --from FOLDER --into running --allow serves-partial-data",
         )
         raise PlanError("restore-needs-password", text, hint=hint)
     digest = hmac.new(login.password.reveal().encode(), f"restore {cluster}".encode(), hashlib.sha256)

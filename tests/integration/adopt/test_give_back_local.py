@@ -75,7 +75,7 @@ def adopted(servers: Configured, *options: object, engine: str = "bundled") -> I
     try:
         yield Taken(servers, made, port)
     finally:
-        made.run("remove", "--data", f"confirm_data=taken-{port}")
+        made.run("remove", "--data", f"delete_data=taken-{port}")
 
 
 @pytest.mark.long

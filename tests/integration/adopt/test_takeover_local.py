@@ -37,6 +37,6 @@ def test_an_open_server_with_a_user_is_taken_over_and_its_data_goes_back(tmp_pat
             (script,) = (tmp_path / "base").rglob("*.give-back")
             subprocess.run(["sh", script], check=True, timeout=120)
         finally:
-            made.run("remove", "--data", "confirm_data=taken")
+            made.run("remove", "--data", "delete_data=taken")
         servers.start(port)
         assert at(port).mget("shop:before", "shop:after") == ["the takeover", "it"]

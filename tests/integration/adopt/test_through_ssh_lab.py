@@ -115,7 +115,7 @@ def test_ansible_takes_it_over_and_it_survives_reboots_and_a_removal(
     assert visits(host, way) == ["2"]
 
     host.exec("sh /etc/shardwright/adopted/6379.give-back", timeout=300)
-    assert (removed := project.shardwright("remove", ".", "--data", "confirm_data=adopted")).code == 0, removed
+    assert (removed := project.shardwright("remove", ".", "--data", "delete_data=adopted")).code == 0, removed
     assert visits(host, way) == ["3"]
     reboot()
     assert directory(host) == "/var/lib/redis"

@@ -31,7 +31,7 @@ def play(local: Local, roles: str, variables: dict, /, *options: str, **keywords
 
 def assert_refused(result: AnsibleResult, name: str, successor: str) -> None:
     assert result.code == 2, result
-    assert f"[option-refused] shardwright no longer reads {name}" in result.out, result
+    assert f"[option-refused] this release no longer reads {name}" in result.out, result
     assert successor in result.out.partition(f"replace {name} with ")[2].splitlines()[0], result
     assert result.hosts_with("changed") == [], result
 

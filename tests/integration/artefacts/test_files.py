@@ -87,7 +87,7 @@ def test_the_main_job_runs_in_an_empty_folder(dist: Path, pattern: str, tmp_path
             roles = [redis.Redis("127.0.0.1", port, password=PASSWORD).role()[0] for port in ports]
             assert sorted(roles) == [b"master"] * 3 + [b"slave"] * 3
         finally:
-            run("shardwright", "remove", "cache.yml", "--data", f"confirm_data={name}", **there)
+            run("shardwright", "remove", "cache.yml", "--data", f"delete_data={name}", **there)
 
 
 def test_the_engine_for_aarch64_starts(dist: Path, tmp_path: Path) -> None:

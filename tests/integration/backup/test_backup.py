@@ -39,7 +39,7 @@ from shardwright.model.backup import CopyShard
 from shardwright.platforms.hosts.control.send_set import archive
 
 pytestmark = [pytest.mark.engine, pytest.mark.independent]
-RESTORE = ("restore", "--allow", "serves-partial-data")
+RESTORE = ("restore", "--into=running", "--allow=serves-partial-data")
 FILL = """
 for n = 1, 500 do
     local key = KEYS[1] .. n

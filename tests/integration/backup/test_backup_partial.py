@@ -62,7 +62,7 @@ def test_a_partial_backup_restores_its_shards_and_replaces_no_whole_one(
         wait_for(lambda: all(one.info().get("master_link_status") != "down" for one in others), "replicas follow")
         assert f"a restore of {whole.name} " in run("verify", ".").stdout
         site.clients().flushall()
-        running = ("--allow", "serves-partial-data")
+        running = ("--into=running", "--allow=serves-partial-data")
         previewed = run(*restore, "sets", *running, "--dry")
         assert (previewed.stdout.count("write "), partial.name in previewed.stderr) == (3, True), previewed.output
         refused = run(*restore, str(partial), *running)

@@ -30,7 +30,7 @@ from shardwright.backups.control import remote_stores
 
 pytestmark = [pytest.mark.engine, pytest.mark.independent]
 KEYS = {f"k{n}": f"v{n}" for n in range(60)}
-RESTORE = ("restore", "--allow", "serves-partial-data", *engine())
+RESTORE = ("restore", "--into=running", "--allow=serves-partial-data", *engine())
 BOTH = pytest.mark.parametrize("target", ["rclone", "restic"], indirect=True)
 RCLONE_FIRST = pytest.mark.parametrize(
     "target", ["rclone", pytest.param("restic", marks=pytest.mark.long)], indirect=True

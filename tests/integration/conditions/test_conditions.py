@@ -113,7 +113,7 @@ def test_a_backup_comes_back_by_restore_and_by_import(made):
     made.assert_kept()
     made.acknowledged = before
     made.must("backup", "drill", ".", "--from", "backups")
-    made.must("remove", ".", "--allow", "stops-servers", "--confirm-data", made.name)
+    made.must("remove", ".", "--allow", "stops-servers", "--delete-data", made.name)
     made.must("restore", ".", "--from", "backups")
     made.assert_kept()
 

@@ -34,7 +34,7 @@ def hang(local, monkeypatch, program, arguments):
 
 
 def test_a_removal_deletes_nothing_until_it_has_seen_that_no_server_runs(local, monkeypatch):
-    remove = ("remove", ".", "--confirm-data", local.name)
+    remove = ("remove", ".", "--delete-data", local.name)
     (files,) = local.base.rglob("appendonlydir")
     with monkeypatch.context() as patch:
         hang(local, patch, "ls", "*/cwd")

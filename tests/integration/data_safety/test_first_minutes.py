@@ -241,5 +241,5 @@ def deploy_from_the_wheel(me: Newcomer, ports: range) -> None:
         )
         assert me.types('shardwright verify here --json 2>/dev/null | grep -c \'"verdict": "proved"\'')[0] == 0
     finally:
-        code, said = me.types("shardwright remove here --data confirm_data=here")
+        code, said = me.types("shardwright remove here --data delete_data=here")
     assert code == 0, said

@@ -129,7 +129,7 @@ def test_a_namesake_is_not_blocked_and_a_consent_leaves_the_old_data_alone(local
     succeeds(REMOVE, local)  # with the new path, it must not forget the old one
     succeeds(f"{DEPLOY} {advised('data-path-changed', refusal(local), '--allow')}", local)
     assert kept(local.ports[0]) == 0
-    succeeds(f"shardwright remove . --confirm-data {local.name}", local)
+    succeeds(f"shardwright remove . --delete-data {local.name}", local)
     assert not (local.base / "config").exists()
     write(local, data="old")
     succeeds(DEPLOY, local)

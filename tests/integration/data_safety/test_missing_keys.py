@@ -132,7 +132,7 @@ def test_the_record_is_no_change_and_warns_of_a_flush(local: Local) -> None:
     printed = succeeds(DEPLOY, local)
     record(local).rmdir()
     assert "keys-not-recorded" not in succeeds(advised("keys-not-recorded", printed, "shardwright"), local)
-    succeeds(f"shardwright remove . --confirm-data {local.name}", local)
+    succeeds(f"shardwright remove . --delete-data {local.name}", local)
     assert not record(local).parent.exists()
 
 

@@ -73,7 +73,7 @@ def test_a_roll_and_a_rebuild_keep_the_keys(made: Local) -> None:
     cluster = cluster_with_keys(made)
     assert (done := cluster.run("restart")).proved, done
     assert (done := made.shardwright("backup", "create", ".", "--to", "backups")).code == 0, done
-    for line in (f"remove --confirm-data {made.name}", "restore --from backups", "drift"):
+    for line in (f"remove --delete-data {made.name}", "restore --from backups", "drift"):
         assert (done := cluster.run(line)).code == 0, done
     assert cluster.values() == OLD
 

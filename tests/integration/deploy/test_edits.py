@@ -117,7 +117,7 @@ def test_the_disk_of_a_namesake_is_neither_started_nor_deleted(edited):
     own = disk.rename(edited.directory / "own")
     (production / disk.name).rename(disk)
     assert "opens-foreign-data" in reasons(edited.attempt(THREE_SHARDS))
-    code, printed = edited.types("shardwright remove . --confirm-data back")
+    code, printed = edited.types("shardwright remove . --delete-data back")
     assert (code, "opens-foreign-data" in reasons(printed)) == (4, True)
     disk.rename(production / disk.name)
     own.rename(disk)

@@ -103,7 +103,7 @@ def test_each_engine_from_bare_hosts(lab: Lab, tmp_path: Path, name: str) -> Non
     taken = [(logs_in(h.address, 6379, CANARY), logs_in(h.address, 6379, NEXT)) for h in cluster.hosts]
     assert taken == [(False, True)] * 6
 
-    gone = cluster.run("remove", "--data", "confirm_data=trial")
+    gone = cluster.run("remove", "--data", "delete_data=trial")
     assert gone.code == 0, gone
     assert cluster.untouched()
     for host in cluster.hosts:
@@ -194,7 +194,7 @@ def test_a_limit_that_matches_no_host_is_no_green_run(three: Deployed) -> None:
         refused = three.run("verify", *words)
         explained(refused, 4, "limit-matches-nothing", "h1, h2, h3")
         assert "Connecting" not in refused.err
-    for script, data in (("remove", "confirm_data=another"), ("prune", "keep=many"), ("drill", "confirm_drill=no")):
+    for script, data in (("remove", "delete_data=another"), ("prune", "keep=many"), ("drill", "confirm_drill=no")):
         refused = three.run(script, "--data", data)
         assert refused.code == 4, refused
         assert "Traceback" not in refused.err, refused
@@ -209,14 +209,14 @@ def test_a_removal_leaves_no_server_without_its_unit_and_takes_no_user_that_was_
     three.write(both)
     assert three.run().proved
     three.write(spec)
-    explained(three.run("remove", "--data", "confirm_data=trial"), 4, "removal-incomplete", "h1 (", "6400")
+    explained(three.run("remove", "--data", "delete_data=trial"), 4, "removal-incomplete", "h1 (", "6400")
     assert "cluster_state:ok" in raw_info(three.hosts[0])
     three.write(both)
-    most = three.run("remove", "--data", "confirm_data=trial", "--exclude", "h3")
+    most = three.run("remove", "--data", "delete_data=trial", "--exclude", "h3")
     assert most.code == 0, most
     assert "not part of this run (--limit), so nothing was removed there: h3" in most.out, most
     assert not three.untouched()
-    last = three.run("remove", "--data", "confirm_data=trial")
+    last = three.run("remove", "--data", "delete_data=trial")
     assert last.code == 0
     assert three.untouched()
     assert [h.exec(["id", "svc"], check=False).returncode for h in three.hosts] == [0, 1, 1]

@@ -64,7 +64,7 @@ def test_deploy_repeat_remove_and_deploy_with_the_old_data(local: Local) -> None
     assert {p.relative_to(local.base).parts[0] for p in left} == {"data", "log"}
     assert all((local.base / f"log/{local.name}/{port}.log").stat().st_size for port in local.ports)
 
-    wrong = local.run("remove", "--data", "confirm_data=other")
+    wrong = local.run("remove", "--data", "delete_data=other")
     assert wrong.code == 4
     assert "confirmation-differs" in wrong.err
     assert [p for p in local.base.rglob("*") if p.is_file()] == left
@@ -74,15 +74,15 @@ def test_deploy_repeat_remove_and_deploy_with_the_old_data(local: Local) -> None
     gone = local.run("remove", "--data", f"delete_data={local.name}")
     assert gone.code == 0, gone
     assert list(local.base.rglob("*")) == []
-    misspelt = local.run("remove", "--data", "confirm=yes")
+    misspelt = local.run("remove", "--data", "delete-data=yes")
     assert misspelt.code == 2, misspelt
-    assert "confirm_data" in misspelt.err
+    assert "delete_data" in misspelt.err
     runs = [json.loads(line)["run"] for line in (local.directory / "reports" / "ledger.jsonl").read_text().splitlines()]
     verdicts = ["proved", "proved", "refused", "done", "refused", "proved", "done", "refused"]
     assert [run["verdict"] for run in runs] == verdicts
     assert any("delete the data" in str(change) for change in runs[6]["host_changes"]), runs[6]["host_changes"]
     assert not any("delete the data" in str(change) for change in runs[3]["host_changes"])
-    again = local.run("remove", "--data", f"confirm_data={local.name}")
+    again = local.run("remove", "--data", f"delete_data={local.name}")
     assert f"nothing of the cluster {local.name} is on this host" in again.out, again
 
 

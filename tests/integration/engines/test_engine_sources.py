@@ -204,7 +204,7 @@ def test_a_program_with_libraries_of_its_own_runs_under_systemd_and_outlasts_the
     assert replaced.proved, replaced
     assert client(host.address, 6379).info("server")["process_id"] != before
 
-    removed = cluster.run("remove", "--data", "allow=stops-servers", "--data", "confirm_data=trial")
+    removed = cluster.run("remove", "--data", "allow=stops-servers", "--data", "delete_data=trial")
     assert removed.code == 0, removed
     assert cluster.untouched()
     assert "v=8.8." in host.exec("/usr/local/bin/redis-server --version").stdout

@@ -75,7 +75,7 @@ class Deployment:
         return printed
 
     def wipe(self) -> None:
-        succeeded(self.run("remove", "--confirm-data", self.local.name))
+        succeeded(self.run("remove", "--delete-data", self.local.name))
 
     @property
     def servers(self) -> list[redis.Redis]:

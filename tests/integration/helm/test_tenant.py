@@ -63,7 +63,7 @@ def test_notes_and_hints_lead_through_a_quota_and_a_removal_spares_the_neighbour
     assert pods.kubectl("get", "secrets", "-oname").split() == ["secret/cache-tls", "secret/login"]
 
 
-def test_a_tenant_upgrades_a_release_of_0_5_0_first_the_chart_and_then_the_image(release, tool_image, tmp_path):
+def test_a_tenant_upgrades_a_release_of_0_5_0_with_its_image(release, tool_image, tmp_path):
     pods, chart = release.pods, release.chart
     pods.kubectl(*QUOTA)
     pods.write(STANDALONE, RESOURCES)
@@ -74,13 +74,13 @@ def test_a_tenant_upgrades_a_release_of_0_5_0_first_the_chart_and_then_the_image
     servers = pods.uids()
 
     release.chart = chart
-    release.run("upgrade", resources=CPU_LIMIT, interval=299)  # a new reconciler has to prove the cluster
+    assert "Set image to" in release.start_with_values("upgrade", resources=CPU_LIMIT).communicate(timeout=200)[0]
     release.tool_image = tool_image
     release.run("upgrade", resources=CPU_LIMIT)
     assert not may(pods, "cache-reconciler", "list secrets")
 
     assert "not currently held" in release.start("rollback", "cache", "1").communicate(timeout=200)[0]
-    release.finish(release.start("rollback", "cache", "2", "--wait", "--timeout=300s"))
+    release.finish(release.start("rollback", "cache", "1", "--wait", "--timeout=300s", cluster_admin=True))
     assert "0.5.0" in pods.kubectl("exec", "deployment/cache-reconciler", "--", "shardwright", "--version")
     assert pods.uids() == servers
     assert pods.clients()[0].dbsize() == len(KEYS)

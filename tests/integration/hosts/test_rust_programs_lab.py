@@ -20,7 +20,7 @@ pytestmark = [pytest.mark.lab, pytest.mark.long, pytest.mark.timeout(2400)]
 
 RIGHT, WRONG = (f", sudo_password: {{env: {name}_PASSWORD}}" for name in ("NEXT", "SHARDWRIGHT"))
 UPGRADE = "deploy . --data allow=switches-to-valkey,restarts-without-replica"
-REMOVE = "remove . --data confirm_data=trial"
+REMOVE = "remove . --data delete_data=trial"
 
 
 @pytest.fixture(scope="module")

@@ -20,7 +20,7 @@ sentinel: {down_after: 60}
 users: {metrics: {role: exporter, password: {env: NEXT_PASSWORD}}}
 haproxy: true
 """
-REMOVE = "remove . --data confirm_data=trial"
+REMOVE = "remove . --data delete_data=trial"
 UNIT = "/etc/systemd/system/shardwright-trial@.service"
 
 

@@ -77,7 +77,7 @@ def live_a_life(made: Fleet, deploy: Callable[[], Result], product: str, old: st
         log = host.exec(f"journalctl -q -o cat -u {product}.service -u {product}-server.service").stdout
         assert log == "", "the package has started its own service"
 
-    assert (removal := made.run("remove", "--data", "confirm_data=trial")).code == 0, removal
+    assert (removal := made.run("remove", "--data", "delete_data=trial")).code == 0, removal
     for host in made.hosts:
         assert ports(host) == set()
         assert host.exec("find /etc /opt /var/lib /var/tmp -name '*shardwright*'").stdout == ""

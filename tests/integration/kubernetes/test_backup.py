@@ -120,7 +120,7 @@ def spoil(sets: Path, copy: Path) -> None:
 @pytest.mark.long
 def test_one_primary_is_seeded_after_an_unloadable_snapshot_and_after_a_kill(target: Pods) -> None:
     def start_over(*changes: tuple[str, str]) -> None:
-        expect(target, 0, "", "remove", "--confirm-data", "cache")
+        expect(target, 0, "", "remove", "--delete-data", "cache")
         target.kubectl("wait", "pvc", "--all", "--for=delete", "--timeout=55s")
         target.write(*changes)
 
@@ -166,7 +166,7 @@ def test_a_rebuild_leaves_the_keys_on_volumes_that_outlived_their_claims(source:
         client.set("key-1", "newer")
     volumes = target.kubectl("get", "pvc", "--output=jsonpath={.items[*].spec.volumeName}").split()
     target.kubectl("patch", "pv", *volumes, '--patch={"spec": {"persistentVolumeReclaimPolicy": "Retain"}}')
-    expect(target, 0, "", "remove", "--confirm-data", "saved")
+    expect(target, 0, "", "remove", "--delete-data", "saved")
     wait_for(lambda: not target.kubectl("get", "pvc", "--output=name"), limit=200)
     target.kubectl("patch", "pv", *volumes, '--patch={"spec": {"claimRef": {"uid": null, "resourceVersion": null}}}')
     expect(target, 0, "[not-restored]", "restore", "--from", "sets")
@@ -193,7 +193,17 @@ def test_a_shard_that_lost_its_volume_comes_back(source: Pods, tmp_path: Path) -
         )
     )
     restore = advised("hazard-not-allowed", expect(source, 4, "loses-shard", "deploy"), "shardwright restore")
-    expect(source, 0, "would restore the lost shards", "restore", "--from", sets, "--allow", "loses-shard", "--dry")
+    expect(
+        source,
+        0,
+        "would restore the lost shards",
+        "restore",
+        "--from",
+        sets,
+        "--into=lost-shards",
+        "--allow=loses-shard",
+        "--dry",
+    )
     code, said = source.types(restore)
     assert (code, "[restored]" in said) == (0, True), said
     assert has_all_keys(source)

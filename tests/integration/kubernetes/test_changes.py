@@ -241,7 +241,7 @@ def test_another_port_is_refused_and_so_is_a_removal_of_keys_that_are_only_in_me
     pods.write(ZONES, ('save: ["3600 1"]', "save: []"), ("engine:", "replicas: 0\nengine:"))
     code, said = pods.run("remove", "--data", "allow=stops-servers")
     assert (code, "only in memory" in said) == (4, True), said
-    assert "delete PersistentVolumeClaim" in pods.run("remove", "--dry", "--data", "confirm_data=cache")[1]
+    assert "delete PersistentVolumeClaim" in pods.run("remove", "--dry", "--data", "delete_data=cache")[1]
     assert pods.written() == before
 
 

@@ -289,7 +289,7 @@ class TestOneServer:
         pods.write((MODE[0], "mode: standalone"))
 
         follows(pods, advised("volume-terminating", does(pods, "verify"), "shardwright backup"))
-        does(pods, "remove", "--data", "confirm_data=cache")
+        does(pods, "remove", "--data", "delete_data=cache")
         pods.kubectl("wait", "--for=delete", "pods,pvc", "--all", "--timeout=50s")
         does(pods, "restore", "--from", "backups")
         assert server(pods, "cache").dbsize() == 1000

@@ -199,7 +199,7 @@ def test_it_gives_up_no_data_and_does_not_undo_a_removal(fresh):
         fresh.until(lambda: fresh.deploys("proved") + fresh.deploys("blocked"), "the end of a deploy")
     assert pods.whole()
 
-    code, said = pods.run("remove", "--confirm-data", "cache")
+    code, said = pods.run("remove", "--delete-data", "cache")
     assert (code, "The reconciler is paused" in said) == (0, True), said
     fresh.until_phase("Paused")
     assert pods.kubectl("get", "statefulsets", "--output=name") == ""

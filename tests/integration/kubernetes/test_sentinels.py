@@ -416,7 +416,7 @@ def test_a_backup_brings_the_data_back_to_new_volumes(empty: SentinelPods) -> No
     confirmed(empty, "saved")
     code, said = empty.pods.run("backup", "--to", "sets")
     assert code == 0, said
-    assert empty.pods.run("remove", "--data", "confirm_data=cache")[0] == 0
+    assert empty.pods.run("remove", "--data", "delete_data=cache")[0] == 0
     wait_for(lambda: not empty.pods.kubectl("get", "pvc", "--output=name"), limit=150)
     empty.deploy("--data", "from_backup=sets")
     assert everywhere(empty, "saved")

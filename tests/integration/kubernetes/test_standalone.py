@@ -89,7 +89,7 @@ def test_one_pod_with_tls_an_exporter_a_node_port_and_a_backup(made: SentinelPod
     made.login |= {"ssl": True, "ssl_ca_certs": str(pods.directory / "tls/ca.crt")}
     assert made.at("cache").set("greeting", "hello")
     assert scrape(9121, made.addresses["cache-server-0"])["redis_up"] == 1
-    for words in (("drift",), ("backup", "--to", "sets"), ("remove", "--data", "confirm_data=cache")):
+    for words in (("drift",), ("backup", "--to", "sets"), ("remove", "--data", "delete_data=cache")):
         code, said = pods.run(*words)
         assert code == 0, said
     pods.kubectl("wait", "--for=delete", "pods,pvc", "--all", "--timeout=120s")

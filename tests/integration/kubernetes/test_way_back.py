@@ -144,7 +144,7 @@ def test_one_pod_is_refused_before_anything_is_written_and_the_steps_keep_its_ke
         refuses("Changes that need downtime")
         pods.write(alone, settings, annotated)
         does("backup . --to moving")
-        does("remove . --confirm-data cache")
+        does("remove . --delete-data cache")
         pods.write(cluster)
         does("deploy . --from-backup moving/cache-2*")
         assert lost_writes(pods.address(), KEYS) == 0

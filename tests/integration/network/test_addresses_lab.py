@@ -148,7 +148,7 @@ def test_a_cluster_behind_nat_forms_grows_and_follows_a_name(lab, tmp_path):
         assert project.succeeds("deploy", *consent).proved
         assert project.values() == KEYS
 
-        project.succeeds("remove", "--data", "confirm_data=nat")
+        project.succeeds("remove", "--data", "delete_data=nat")
         assert project.with_files() == []
 
 
@@ -177,7 +177,7 @@ def test_a_cluster_fails_over_without_hairpin_nat(lab, tmp_path):
         for verb, code in (("plan", 4), ("verify", 1)):
             project.refuses(verb, code, "address-resolves-differently", f"was {project.address('h3')}")
         project.refuses("drift", 4, "address-resolves-differently", words=("--hosts",))
-        project.refuses("remove", 3, "host-unreachable", words=("--data", "confirm_data=nat"))
+        project.refuses("remove", 3, "host-unreachable", words=("--data", "delete_data=nat"))
         records |= {"h3.lab.test": [], "h4.lab.test": ["127.0.1.1"], "h5.lab.test": [PRIVATE, project.address("h5")]}
         project.refuses("deploy", 2, "address-unresolved", "address-loopback", "address-ambiguous")
         assert project.with_files() == [*project.hosts]
@@ -281,5 +281,5 @@ def test_sentinels_behind_nat_from_an_ansible_inventory(lab, tmp_path):
         assert project.replicas() == {project.address(name) for name in project.hosts if name != project.primary()}
         wait_for(project.all_route, limit=LIMIT)
 
-        project.succeeds("remove", "--data", "confirm_data=nat")
+        project.succeeds("remove", "--data", "delete_data=nat")
         assert project.with_files() == []

@@ -165,7 +165,7 @@ def test_a_restore_goes_on_where_nothing_filters(lab: Lab, tmp_path: Path) -> No
     with redis.RedisCluster(hosts[0].address, CLIENT, password=CANARY) as application:
         application.set("key", "value")
     assert cluster.shardwright("backup", ".", "--to", "backups").code == 0
-    assert cluster.run("remove", "--data", "confirm_data=trial").code == 0
+    assert cluster.run("remove", "--data", "delete_data=trial").code == 0
     hosts[0].exec("dpkg --purge nftables")
     cluster.refuses("[bus-unprotected]")
     for options in (("--dry",), ()):

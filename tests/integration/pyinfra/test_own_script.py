@@ -26,13 +26,6 @@ from pyinfra.api import deploy
 from pyinfra.operations import server
 from shardwright.deploys import backup, cluster, verify
 """
-RELEASED_RESTORE = '''\
-"""Deploy a new cluster with the data of a backup. Clients can't log in before all data is there:"""
-
-from shardwright.frontends.pyinfra.deploys import cluster
-
-cluster()
-'''
 OWN = "hosts.py"
 """An inventory that does not import shardwright."""
 
@@ -502,14 +495,6 @@ def test_shardwright_deploy_runs_the_projects_edited_script(running, verbose):
     assert "My own step" in result.err, result
     assert ("Grand total" in result.err) == bool(verbose), result
     assert ("Form the cluster" in result.err) == bool(verbose), result
-
-
-def test_the_released_restore_script_deploys_no_empty_cluster(bare):
-    (bare.directory / "rebuild.py").write_text(RELEASED_RESTORE)
-    result = pyinfra(bare, "rebuild.py")
-    assert answering(bare) == [], result
-    assert "from_backup" in result.err, result
-    assert result.code == 4, result
 
 
 @pytest.mark.long

@@ -98,7 +98,7 @@ def test_a_full_cache_is_restored_by_keys(tmp_path, engine):
         restore = ["restore", ".", "--from", "backups"]
         if engine != "bundled":
             restore += ["--server", str(release_or_skip("redis", engine))]
-        output = succeeds(local, *restore, "--allow", "serves-partial-data")
+        output = succeeds(local, *restore, "--into=running", "--allow=serves-partial-data")
         assert "evicted" in output
         assert_back(local, keys, 0.85)
 

@@ -79,12 +79,12 @@ def test_six_hosts_are_reimaged_and_then_the_two_of_one_shard(lab: Lab, tmp_path
     lab.stop(one, other)
     lab.reset(one, other)
     assert "no member of shard-2 owns slots" in site.shardwright("status", ".").out
-    refused = site.shardwright("restore", ".", "--from", str(torn), "--allow", "loses-shard")
+    refused = site.shardwright("restore", ".", "--from", str(torn), "--into=lost-shards", "--allow=loses-shard")
     assert "[backup-damaged]" in refused.err, refused
-    said = site.shardwright("restore", ".", "--from", "sets", "--allow", "loses-shard", "--dry").out
+    said = site.shardwright("restore", ".", "--from", "sets", "--into=lost-shards", "--allow=loses-shard", "--dry").out
     assert f"would restore the lost shards from sets/{good.name}" in said
     assert site.untouched(*(host for host in hosts if host not in (one, other)))
-    said = succeed(site, "restore . --from sets --allow loses-shard")
+    said = succeed(site, "restore . --from sets --into lost-shards --allow loses-shard")
     assert TOOK.search(said)
     assert_back(one, 6, KEYS | newer)
     succeed(site, "verify .")
@@ -130,7 +130,7 @@ def test_an_encrypted_backup_of_redis_is_streamed_to_hosts_without_its_engine_he
     clients(hosts[0]).mset_nonatomic(large)
     subprocess.run("age-keygen -o key && age-keygen -y key >recipients", shell=True, cwd=tmp_path, check=True)
     succeed(site, "backup . --to sets --recipients recipients")
-    succeed(site, "remove . --data confirm_data=trial")
+    succeed(site, "remove . --data delete_data=trial")
     succeed(site, "restore . --from sets --identity key")
     assert_back(hosts[0], 3, KEYS | large)
     assert [host.exec("find /etc/shardwright /var/lib/shardwright -name '*seed*'").stdout for host in hosts] == [""] * 3

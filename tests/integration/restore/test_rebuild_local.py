@@ -146,13 +146,13 @@ def assert_restored(local: Local, done: subprocess.CompletedProcess[str]) -> Non
 def test_a_bad_backup_or_sentinels_stop_a_restore_of_lost_shards_before_the_hosts(tmp_path: Path) -> None:
     (tmp_path / "sets").mkdir()
     with claimed(tmp_path) as local:
-        refused = local.shardwright(*COMMAND, "--allow", "loses-shard")
+        refused = local.shardwright(*COMMAND, "--into=lost-shards", "--allow=loses-shard")
         assert ("[backup-incomplete]" in refused.err, local.base.exists()) == (True, False), refused
     with block(3) as ports:
         made = Deployment(tmp_path, ports)
         made.write(made.spec())
         try:
-            refused = made.shardwright(*COMMAND, "--allow", "loses-shard")
+            refused = made.shardwright(*COMMAND, "--into=lost-shards", "--allow=loses-shard")
             assert ("only one shard" in refused.err, made.base.exists()) == (True, False), refused
         finally:
             made.end()
@@ -172,11 +172,11 @@ def test_a_lost_shard_that_would_not_fit_is_refused_before_its_server_starts(tmp
         running = local.servers()
         local.write(spec.replace("5000}", "5000, proto-max-bulk-len: 1mb}"))
         for dry in (["--dry"], []):
-            refused = local.shardwright(*COMMAND, "--allow", "loses-shard", *dry)
+            refused = local.shardwright(*COMMAND, "--into=lost-shards", "--allow=loses-shard", *dry)
             assert (refused.code, "[backup-does-not-fit]" in refused.err) == (4, True), refused
         assert local.servers() == running
         local.write(spec)
-        assert local.shardwright(*COMMAND, "--allow", "loses-shard").proved
+        assert local.shardwright(*COMMAND, "--into=lost-shards", "--allow=loses-shard").proved
 
 
 @pytest.mark.long
@@ -191,7 +191,7 @@ def test_a_kill_at_each_effect_serves_no_half_of_a_lost_shard(tmp_path: Path, vi
         assert local.run().proved
         fill_in(local)
         assert local.shardwright("backup", ".", "--to", "sets").code == 0
-        data = ("from_backup=sets", "allow=loses-shard", f"server={bundled_binary()}")
+        data = ("from_backup=sets", "into=lost-shards", "allow=loses-shard", f"server={bundled_binary()}")
         words = local.words("restore", *(word for value in data for word in ("--data", value)))[1:]
         (port,) = lose_a_shard(local)
         effects = ("1:MEET", "1:CONFIG", "1:FUNCTION", "1:FLUSHALL", "1:keys", "2:CONFIG")
@@ -205,7 +205,7 @@ def test_a_kill_at_each_effect_serves_no_half_of_a_lost_shard(tmp_path: Path, vi
                     done = killed_pyinfra(local, effect, moment, victim, words)
                 assert " effect " in done.stdout, done.stderr
                 if (effect, moment, victim) == ("1:MEET", "before", "tool"):
-                    told = local.shardwright(*COMMAND, "--allow", "loses-shard", "--dry")
+                    told = local.shardwright(*COMMAND, "--into=lost-shards", "--allow=loses-shard", "--dry")
                     assert (told.code, "restore the keys of 5,461 slots" in told.out) == (0, True), told
             assert_restored(local, killed_pyinfra(local, "0", "after", victim, words))
         assert (seen["wrong"], seen["right"] > 0, seen["refused"] > 0) == (0, True, True)

@@ -24,8 +24,8 @@ SAVED = {f"user:{n}".encode(): b"saved" for n in range(30)}
 SERVER = " ".join(engine())
 OVERWRITE = "--allow overwrites-keys"
 FORMS = {
-    "whole": "--allow serves-partial-data",
-    "whole, overwriting": f"--allow serves-partial-data {OVERWRITE}",
+    "whole": "--into running --allow serves-partial-data",
+    "whole, overwriting": f"--into running --allow serves-partial-data {OVERWRITE}",
     "shard": "--shard shard-1",
     "shard, overwriting": f"--shard shard-1 {OVERWRITE}",
     "keys": "--keys 'user:*'",

@@ -69,7 +69,15 @@ def assert_restored(clients, output):
 
 def into_running(source, folder):
     source.clients().flushall()
-    return run("restore", str(source.directory), "--from", str(folder), "--allow", "serves-partial-data", *engine())
+    return run(
+        "restore",
+        str(source.directory),
+        "--from",
+        str(folder),
+        "--into=running",
+        "--allow=serves-partial-data",
+        *engine(),
+    )
 
 
 def test_into_a_running_cluster(source, folder):

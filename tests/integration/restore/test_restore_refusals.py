@@ -82,7 +82,7 @@ def test_new_sentinels_that_would_refuse_a_value(folder, tmp_path):
 def test_running_servers_get_no_key_if_the_last_shard_does_not_fit(source, folder):
     for primary in source.primaries():
         primary.config_set("proto-max-bulk-len", "1mb")
-    options = ("--allow", "serves-partial-data", *engine())
+    options = ("--into=running", "--allow=serves-partial-data", *engine())
     assert_refused(source, folder, UNFIT, "accepts values of up to 1.0 MiB", options=options)
     assert [primary.info("keyspace") for primary in source.primaries()] == [{}] * 3
 

@@ -334,7 +334,7 @@ def test_a_removal_keeps_the_keys_for_the_next_deploy(made: Deployment, apart: b
 
 
 def test_remove_leaves_nothing(made: Deployment) -> None:
-    removed = made.run("remove", "--data", "confirm_data=trial")
+    removed = made.run("remove", "--data", "delete_data=trial")
     assert removed.code == 0, removed
     for host in made.hosts.values():
         left = host.exec(["sh", "-c", "find / -xdev -name '*shardwright*' -not -path '/run/*'; pgrep -l redis; true"])

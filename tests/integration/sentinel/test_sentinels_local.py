@@ -576,7 +576,7 @@ def test_a_stopped_deployment_takes_tls_and_then_a_new_certificate(deployed: Dep
 def test_remove_asks_for_consent_and_leaves_nothing(deployed: Deployment) -> None:
     assert "stops-servers" in deployed.run("remove").err
     assert deployed.primary() in deployed.ports
-    removed = deployed.run("remove", "--data", f"confirm_data={deployed.name}")
+    removed = deployed.run("remove", "--data", f"delete_data={deployed.name}")
     assert removed.code == 0, removed
     assert not [path for path in deployed.base.rglob("*") if path.is_file() and "/prefix/" not in str(path)]
     for port in deployed.ports:

@@ -84,7 +84,7 @@ def test_one_server_gets_a_replica_and_a_small_host_and_survives_the_loss_of_its
     assert is_proved(done := made.run(timeout=500)), done
     known = client(one.address, 26379).sentinel_sentinels("cache")
     assert {sentinel["ip"] for sentinel in known} == {two.address, spare.address}
-    assert (done := made.run("remove", "--data", "confirm_data=trial")).code == 0, done
+    assert (done := made.run("remove", "--data", "delete_data=trial")).code == 0, done
     assert small.exec(["find", "/etc", "/var/lib", "-ipath", "*shardwright*trial*", "-type", "f"]).stdout == ""
 
 

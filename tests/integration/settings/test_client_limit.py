@@ -71,7 +71,7 @@ def test_from_a_backup(site, verb):
     folder = backed_up(site, site.directory / "sets")
     site.clients().delete("large")
     source = folder if verb == "restore" else max(folder.glob("*.rdb"), key=lambda file: file.stat().st_size)
-    consent = ("--allow", "serves-partial-data") if verb == "restore" else ()
+    consent = ("--into=running", "--allow=serves-partial-data") if verb == "restore" else ()
     succeeds(verb, site, "--from", str(source), *consent, *engine())
     assert_whole(site)
 

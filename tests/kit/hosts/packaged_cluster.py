@@ -65,7 +65,7 @@ class Cluster(Played):
         return redis.RedisCluster(self.host.address, 6379, password=CANARY, decode_responses=True)
 
     def remove(self) -> None:
-        result = self.verb("remove", "--data", "confirm_data=trial", "--data", "allow=stops-servers")
+        result = self.verb("remove", "--data", "delete_data=trial", "--data", "allow=stops-servers")
         assert result.code == 0, result
 
 

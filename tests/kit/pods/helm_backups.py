@@ -54,7 +54,7 @@ def remove_with_data(release: Release) -> None:
     spec = pods.kubectl("exec", "deployment/cache-reconciler", "--", "cat", "/etc/shardwright/cluster.yml")
     (pods.directory / "saved.yml").write_text(spec)
     release.uninstall()
-    code, output = pods.types("shardwright remove saved.yml --data confirm_data=cache")
+    code, output = pods.types("shardwright remove saved.yml --data delete_data=cache")
     assert code == 0, output
 
 

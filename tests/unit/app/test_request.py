@@ -26,18 +26,16 @@ def refused(command, **given):
     return f"{caught.value.exit_code} {caught.value}"
 
 
-@pytest.mark.parametrize("option", ["delete_data", "confirm_data"])
-def test_data_goes_by_the_name_of_the_cluster_alone(option):
+def test_data_goes_by_the_name_of_the_cluster_alone():
     assert not read(Command.REMOVE).deletes_data
-    assert read(Command.REMOVE, **{option: "lab"}).deletes_data
+    assert read(Command.REMOVE, delete_data="lab").deletes_data
     for other in ("another", "", True):
-        assert "[confirmation-differs]" in refused(Command.REMOVE, **{option: other})
-    assert not read(Command.DEPLOY, **{option: "lab"}).deletes_data
+        assert "[confirmation-differs]" in refused(Command.REMOVE, delete_data=other)
+    assert not read(Command.DEPLOY, delete_data="lab").deletes_data
 
 
-@pytest.mark.parametrize(("new", "old"), [("lab", "another"), ("another", "lab")])
-def test_a_right_name_does_not_make_up_for_a_wrong_one(new, old):
-    assert "[confirmation-differs]" in refused(Command.REMOVE, delete_data=new, confirm_data=old)
+def test_a_removal_does_not_silently_keep_the_data_that_a_removed_name_asks_to_delete():
+    assert "no longer reads confirm_data" in refused(Command.REMOVE, confirm_data="lab")
 
 
 def test_what_is_kept():
@@ -67,17 +65,34 @@ def test_a_switch_that_is_neither_yes_nor_no_is_refused():
     [
         (Command.DEPLOY, {}, Into.NEW, Command.DEPLOY),
         (Command.DEPLOY, {"allow": "serves-partial-data"}, Into.NEW, Command.DEPLOY),
-        (Command.DEPLOY, {"allow": "loses-shard"}, Into.LOST_SHARDS, Command.DEPLOY),
+        (Command.DEPLOY, {"into": "lost-shards"}, Into.LOST_SHARDS, Command.DEPLOY),
         (Command.RESTORE, {}, Into.NEW, Command.DEPLOY),
-        (Command.RESTORE, {"allow": ["loses-shard"]}, Into.LOST_SHARDS, Command.DEPLOY),
-        (Command.RESTORE, {"allow": "serves-partial-data"}, Into.RUNNING, Command.RESTORE),
+        (Command.RESTORE, {"into": "lost-shards"}, Into.LOST_SHARDS, Command.DEPLOY),
+        (Command.RESTORE, {"into": "running"}, Into.RUNNING, Command.RESTORE),
+        (Command.RESTORE, {"keys": "*", "allow": "serves-partial-data"}, Into.RUNNING, Command.RESTORE),
         (Command.RESTORE, {"shard": "shard-2"}, Into.RUNNING, Command.RESTORE),
         (Command.RESTORE, {"into": "new", "allow": "loses-shard,serves-partial-data"}, Into.NEW, Command.DEPLOY),
     ],
 )
-def test_released_restores_keep_their_meaning_and_into_overrides_it(command, given, into, runs_as):
+def test_into_keys_and_shard_choose_the_kind_of_restore(command, given, into, runs_as):
     request = read(command, from_backup="sets", **given)
     assert (request.into, request.command, request.from_backup) == (into, runs_as, Path("sets"))
+
+
+@pytest.mark.parametrize(
+    ("command", "consent", "into"),
+    [
+        (Command.DEPLOY, "loses-shard", Into.LOST_SHARDS),
+        (Command.RESTORE, "loses-shard", Into.LOST_SHARDS),
+        (Command.RESTORE, "serves-partial-data", Into.RUNNING),
+    ],
+)
+def test_a_consent_chooses_no_kind_of_restore(command, consent, into):
+    with pytest.raises(ShardwrightError) as caught:
+        read(command, from_backup="sets", allow=consent)
+    assert caught.value.code == "option-refused"
+    assert f"--data into={into}" in caught.value.hint
+    assert read(command, from_backup="sets", allow=consent, into=str(into)).into is into
 
 
 @pytest.mark.parametrize(
@@ -115,7 +130,7 @@ def test_a_pattern_restores_into_the_running_cluster(pattern):
         ({"keys": ["a*", "b*"]}, "one pattern at a time"),
         ({"keys": True}, "as a text"),
         ({"keys": "*", "into": "new"}, "leave out keys"),
-        ({"keys": "*", "allow": "loses-shard"}, "finds the lost shards itself"),
+        ({"keys": "*", "allow": "loses-shard"}, "leave out loses-shard"),
     ],
 )
 def test_a_pattern_that_is_broken_or_out_of_place_is_refused(given, words):

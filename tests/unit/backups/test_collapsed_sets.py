@@ -50,7 +50,10 @@ def test_an_empty_shard_matters_unless_another_one_is_chosen(tmp_path: Path) -> 
     wanted = f"has 42 keys, and none in shard-2; the earlier {full.name} has 60, with 20 in those slots"
     assert refusal(tmp_path).message.endswith(wanted)
     assert f"--from {full} --shard shard-2  " in refusal(tmp_path, shard="shard-2").hint
-    assert f"--from {full} --into lost-shards --allow loses-shard  " in refusal(tmp_path, allow="loses-shard").hint
+    assert (
+        f"--from {full} --into lost-shards --allow loses-shard  "
+        in refusal(tmp_path, into="lost-shards", allow="loses-shard").hint
+    )
     assert choose(tmp_path, shard="shard-1") == (holed, [])
 
 

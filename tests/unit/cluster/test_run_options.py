@@ -64,16 +64,16 @@ def test_the_users_own_names_may_resemble_delete_data() -> None:
 
 
 def test_a_name_that_is_nearly_ours_is_refused_and_others_are_not() -> None:
-    check_names(["restart", "ssh_user", "environment", "team"], {"restart", "confirm_data"})
+    check_names(["restart", "ssh_user", "environment", "team"], {"restart", "confirm_drill"})
     words = {
-        "confirm-data": "confirm_data",
-        "confrim_data": "confirm_data",
-        "confirm": "confirm_data",
+        "confirm-drill": "confirm_drill",
+        "confrim_drill": "confirm_drill",
+        "confirm": "confirm_drill",
         "restat": "restart",
     }
     for given, meant in words.items():
         with pytest.raises(SpecError) as caught:
-            check_names([given], {"restart", "confirm_data"})
+            check_names([given], {"restart", "confirm_drill"})
         assert caught.value.code == "data-unknown"
         assert meant in str(caught.value)
 

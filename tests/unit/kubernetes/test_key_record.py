@@ -108,7 +108,7 @@ def test_the_backup_of_another_namespace_or_kubernetes_is_not_named(there: ApiSe
 
 def remove(there, reports, *, with_data):
     session = session_of(there, Command.REMOVE, reports)
-    session.request = replace(session.request, confirm_data="cache" if with_data else None)
+    session.request = replace(session.request, delete_data="cache" if with_data else None)
     PodRemoval(session, session.platform).carry_out(Phase("delete objects", ()), PhaseProgress(no_progress, "remove"))
 
 

@@ -67,8 +67,8 @@ def test_an_option_is_spelled_as_the_program_at_hand_takes_it(written: str, flag
 
 
 def test_a_whole_command_keeps_the_spelling_of_its_program() -> None:
-    hint = "shardwright remove x --data confirm_data=c  or pyinfra -y i.py d.py --data keep=2; or --data allow=a-b"
-    commands = "shardwright remove x --confirm-data c  or pyinfra -y i.py d.py --data keep=2; or "
+    hint = "shardwright remove x --data delete_data=c  or pyinfra -y i.py d.py --data keep=2; or --data allow=a-b"
+    commands = "shardwright remove x --delete-data c  or pyinfra -y i.py d.py --data keep=2; or "
     assert for_command_line(hint) == f"{commands}--allow a-b"
     assert for_pyinfra(hint) == f"{commands}--data allow=a-b"
     assert for_ansible(hint) == f"{commands}-e shardwright_allow=a-b"

@@ -16,8 +16,6 @@ from shardwright.report.codes.catalogue import parsed
 
 ROOT = Path(__file__).parents[3]
 PACKAGE = ROOT / "src" / "shardwright"
-OF_EARLIER_RELEASES = ("sidecar-without-user",)
-"""Their reports and logs still have these codes."""
 
 
 @cache
@@ -55,7 +53,7 @@ def test_every_code_of_the_source_is_explained() -> None:
 
 
 def test_nothing_is_explained_that_can_not_come_up() -> None:
-    found = {*collected(), *OF_EARLIER_RELEASES}
+    found = collected()
     assert [code for code in catalogue() if not any(fnmatch.fnmatchcase(code, pattern) for pattern in found)] == []
 
 

@@ -84,19 +84,19 @@ def test_runs_that_reach_a_majority_exclude_each_other_in_any_order_of_hosts(run
     first.require()
 
 
-def test_the_first_host_is_locked_as_earlier_releases_lock_it(runs, tmp_path):
-    file = tmp_path / "h5" / "shardwright-deploy-cache.lock"
+def test_the_three_lowest_addresses_are_locked_with_a_flock_that_names_its_owner(runs, tmp_path):
+    file = tmp_path / "h3" / "shardwright-deploy-cache.lock"
     first, hosts = runs(spec(5, 1, 2, 3, 4))
     first.take()
-    assert sorted(hosts.streams) == ["h1", "h2", "h3", "h5"]
+    assert sorted(hosts.streams) == ["h1", "h2", "h3"]
     assert subprocess.run(["flock", "-n", file, "true"], check=False).returncode == 1
     assert ", pid " in file.read_text().splitlines()[0]
     for name in hosts.streams:
         hosts.cut(name)
     holder = ["flock", file, "sh", "-c", f"echo ann >{file}; echo held; cat"]
-    with subprocess.Popen(holder, stdin=subprocess.PIPE, stdout=subprocess.PIPE) as earlier:
-        earlier.stdout.readline()
-        with pytest.raises(PlanError, match=r"h5 \(127.0.0.5\): .* is running: ann"):
+    with subprocess.Popen(holder, stdin=subprocess.PIPE, stdout=subprocess.PIPE) as other:
+        other.stdout.readline()
+        with pytest.raises(PlanError, match=r"h3 \(127.0.0.3\): .* is running: ann"):
             runs(spec(5, 1, 2, 3, 4))[0].take()
 
 

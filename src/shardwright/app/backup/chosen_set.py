@@ -165,9 +165,11 @@ def _refuse_collapsed(store: Store, newest: ListedSet, request: Request) -> None
 def _command(request: Request, folder: Place) -> str:
     """The command line that does what `request` asks for, with the set in `folder`."""
     verb = "backup drill" if request.command is Command.BACKUP_DRILL else "restore"
+    # Some consents are refused without `into`, even if that is the default.
+    is_implied = request.chooses_keys or (request.into is Into.NEW and not request.allow)
     options = [
         ("--from", folder),
-        ("--into", request.into if request.into is not Into.NEW and not request.chooses_keys else None),
+        ("--into", None if is_implied else request.into),
         ("--shard", request.shard),
         ("--keys", request.keys),
         *(("--allow", consent) for consent in request.allow),

@@ -103,7 +103,7 @@ def has_restore_marker(shards: Sequence[ShardState], transport: Transport) -> bo
 def finish_restore(begun: str) -> str:
     """Return the hint on how to finish a restore. `begun` is what `unfinished_restore` returns."""
     first = begun.partition("; ")[0]
-    consent = "" if " --shard " in first or " --keys " in first else " --allow serves-partial-data"
+    consent = "" if " --shard " in first or " --keys " in first else " --into running --allow serves-partial-data"
     command = f"shardwright restore {ENVIRONMENT} --from DIRECTORY/{first}{consent}"
     return f"finish that restore (add any other options that you used): {command}"
 

@@ -1,7 +1,6 @@
 """`parse_request`: reads the options of a verb, and checks that they fit together.
 
-A consent permits; it never chooses what is done. The one exception is kept for released command lines: see
-`_kind_of_restore`.
+A consent permits; it never chooses what is done.
 """
 
 from __future__ import annotations
@@ -15,7 +14,7 @@ from shardwright.app.options.removed_names import refuse_removed
 from shardwright.app.options.table import OPTIONS, without_unset
 from shardwright.app.request import Into, Request
 from shardwright.app.verbs import LIVE_SOURCE, SOURCE_TLS, VERBS
-from shardwright.errors import PlanError, unchanged
+from shardwright.errors import PlanError, choices, unchanged
 from shardwright.imports.source_url import is_url, read_url, refuse_login
 from shardwright.model.backup_place import Remote
 from shardwright.model.hazard_kind import HazardKind
@@ -98,7 +97,9 @@ def _restore(request: Request) -> Request:
         raise PlanError("option-refused", text, hint="--data from_backup=DIRECTORY")
     if request.plan is not None:
         raise PlanError("option-refused", "a saved plan does not cover a restore", hint="leave out plan")
-    into = request.into or _kind_of_restore(request)
+    if request.into is None:
+        _refuse_unclear_restore(request)
+    into = request.into or (Into.RUNNING if request.chooses_keys else Into.NEW)
     if request.chooses_keys and into is not Into.RUNNING:
         name = "shard" if request.shard else "keys"
         text = f"{name} chooses keys for a cluster that runs, but this restore is into {into}"
@@ -109,17 +110,18 @@ def _restore(request: Request) -> Request:
     return replace(request, command=Command.DEPLOY, into=into, remount=remount)
 
 
-def _kind_of_restore(request: Request) -> Into:
-    """The kind of a restore without `into`. Released versions took it from the consents."""
-    running = request.command is Command.RESTORE and (
-        request.chooses_keys or HazardKind.SERVES_PARTIAL_DATA in request.allow
-    )
-    if HazardKind.LOSES_SHARD not in request.allow:
-        return Into.RUNNING if running else Into.NEW
-    if running:
-        text = "loses-shard finds the lost shards itself"
-        raise PlanError("option-refused", text, hint="leave out shard, keys and serves-partial-data")
-    return Into.LOST_SHARDS
+def _refuse_unclear_restore(request: Request) -> None:
+    """Refuse a consent that suggests another kind of restore than the default."""
+    if HazardKind.LOSES_SHARD in request.allow and request.chooses_keys:
+        raise PlanError("option-refused", "shard and keys give up no shard", hint="leave out loses-shard")
+    if HazardKind.LOSES_SHARD in request.allow:
+        text = "loses-shard is allowed, but into does not say what gets the data"
+        hint = choices("restore only the lost shards: --data into=lost-shards", "rebuild all shards: --data into=new")
+        raise PlanError("option-refused", text, hint=hint)
+    restores_all = request.command is Command.RESTORE and not request.chooses_keys
+    if HazardKind.SERVES_PARTIAL_DATA in request.allow and restores_all:
+        text = "serves-partial-data is allowed, but into does not say what gets the data"
+        raise PlanError("option-refused", text, hint="to restore into the running cluster: --data into=running")
 
 
 def check_confirmations(request: Request, spec: ClusterSpec) -> None:
@@ -128,10 +130,9 @@ def check_confirmations(request: Request, spec: ClusterSpec) -> None:
     Raises:
         PlanError: ``confirmation-differs``, ``drill-unconfirmed``.
     """
-    for option, name in (("delete_data", request.delete_data), ("confirm_data", request.confirm_data)):
-        if name not in (None, spec.name):
-            text = f"{option} is {name!r}, and this cluster is {spec.name!r}"
-            raise PlanError("confirmation-differs", text, hint=f"to delete its data: --data {option}={spec.name}")
+    if request.delete_data not in (None, spec.name):
+        text = f"delete_data is {request.delete_data!r}, and this cluster is {spec.name!r}"
+        raise PlanError("confirmation-differs", text, hint=f"to delete its data: --data delete_data={spec.name}")
     if request.command is Command.DRILL and request.confirm_drill != spec.name:
         found = "without a consent" if request.confirm_drill is None else f"confirm_drill is {request.confirm_drill!r}"
         hint = f"drills disrupt clients, so use staging; to confirm: --data confirm_drill={spec.name}"

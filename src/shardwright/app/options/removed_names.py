@@ -1,7 +1,7 @@
 """`REMOVED`: names that no longer exist, and that must not be ignored. Nothing translates them.
 
 Ansible ignores unknown variables, and pyinfra unknown ``--data``. A name is listed only if a run without it could do
-harm: work on another cluster, lose data, drop encryption, or make a preview real.
+harm: work on another cluster, lose data or keep what was to be deleted, drop encryption, or make a preview real.
 """
 
 from __future__ import annotations
@@ -15,6 +15,8 @@ _PARTS = ("role storage", "role host", "role cluster")
 # By name: its successor, and what refuses it. That is a verb for --data, and `role NAME` for a variable of Ansible.
 # To everything else, the name is one of the user's own.
 REMOVED: Mapping[str, tuple[str, tuple[str, ...]]] = {
+    "confirm_data": ("delete_data", ("remove",)),
+    "shardwright_confirm_data": ("shardwright_delete_data", ("role remove",)),
     "storage_spec": ("shardwright_spec", _PARTS),
     "host_spec": ("shardwright_spec", ("role deploy", *_PARTS)),
     "cluster_spec": ("shardwright_spec", ("role deploy", *_PARTS)),
@@ -42,4 +44,4 @@ def refuse_removed(reader: str, given: Collection[str]) -> None:
     """
     if found := {name: successor for name, successor in successors(reader).items() if name in given}:
         hint = "; ".join(f"replace {name} with {successor}" for name, successor in found.items())
-        raise PlanError("option-refused", f"shardwright no longer reads {' and '.join(found)}", hint=hint)
+        raise PlanError("option-refused", f"this release no longer reads {' and '.join(found)}", hint=hint)

@@ -214,7 +214,6 @@ OPTIONS: Mapping[str, Option] = {
     "server": Option(_FILE, "FILE", "Server program on this machine that reads snapshots.", "the bundled one"),
     "deep": Option(_SWITCH, "", "Check every key, not only a sample: its size, and that replicas have it."),
     "delete_data": Option(_TEXT, "NAME", "Delete the data, too. To confirm, give the cluster's name."),
-    "confirm_data": Option(_TEXT, "NAME", "Older name of delete_data.", flag_help="Older name of --delete-data."),
     "keep": Option(_COUNT, "N", "How many backups, or unused versions of the engine, stay."),
     "drill": Option(Kind(_drill, "str"), "KIND", "What to break: process, host or zone.", str(default_of("drill"))),
     "drill_target": Option(_TEXT, "NAME", "Which one to break.", "the one with the most primaries"),

@@ -11,29 +11,17 @@ from shardwright.app.project.files import source_directory
 FOLDERS = ("start", "hosts", "kubernetes", "operate", "recover", "migrate", "reference")
 SECTIONS = {
     "addresses": ("network", "Addresses"),
-    "backup-remote": ("backup", "Back up with restic or rclone"),
     "backup-schedule": ("backup", "Back up on a schedule"),
-    "bundle": ("engines", "The bundled engine"),
     "ci": ("deploying", "Deploy from CI"),
-    "drift": ("reports", "Find drift"),
-    "drill": ("crash", "Failure drills"),
-    "fact": ("pyinfra", "Read members and roles in your deploy"),
     "each-host": ("pyinfra", "A server on each host"),
-    "firewall": ("network", "Firewall"),
     "helm-backups": ("helm", "Back up and restore"),
     "image": ("helm", "Build the image"),
     "import-live": ("import", "Import from running servers"),
     "patches": ("upgrade", "Security patches"),
-    "reboot": ("restart", "Patch and reboot hosts"),
     "reconcile": ("helm", "The reconciler"),
-    "repository": ("engines", "Install the engine from upstream"),
     "rotating": ("users", "Change a password"),
-    "selinux": ("systems", "SELinux and hardened hosts"),
-    "settings": ("rolling", "Settings that need your consent"),
-    "standalone": ("sentinel", "One server, or two"),
-    "takeover": ("adopt", "Take over the servers where they run"),
 }
-"""Names that stand for a section: its page and its title. Hints use them, and released versions know most as pages."""
+"""Names that stand for a section: its page and its title. Hints use them."""
 _LINK = re.compile(r"\[([^]]+)\]\(([^)]+)\)")
 
 
@@ -42,7 +30,7 @@ def page(topic: str) -> str | None:
 
     Args:
         topic: a name such as ``growing``, or a link such as ``../operate/growing.md#limits``. Its folder does not
-            matter, because hints and files of earlier releases name other folders.
+            matter, because the names of pages are unique.
     """
     path, _, anchor = topic.partition("#")
     name = Path(path).stem

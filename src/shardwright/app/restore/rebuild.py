@@ -289,7 +289,7 @@ def damaged_files(session: Session) -> tuple[SetAside, ...]:
         hazards.append(Hazard(HazardKind.LOSES_SHARD, seat.name, text))
     if refusal := missing_consent(hazards, session.request.allow, "the restore"):
         assert isinstance(refusal, ConsentError)
-        # Without `into`, this consent means the restore of lost shards.
+        # Without `into`, this consent is refused.
         hint = f"if that is what you want: --data into=new --data allow={HazardKind.LOSES_SHARD}"
         raise refusal.offering_restore(hint)
     steps = [SetAside(seat, f"they are damaged ({damage}), and given up") for seat, damage in damages.items()]

@@ -252,11 +252,10 @@ def remove(
     *,
     allow: Consents = None,
     delete_data: str | None = None,
-    confirm_data: str | None = None,
     reports: PathLike | None = None,
     **arguments: Unpack[GlobalArguments],
 ) -> Result:
-    """Remove what was deployed. Deletes the data only if `delete_data` (older: `confirm_data`) is the cluster's name."""
+    """Remove what was deployed. Deletes the data only if `delete_data` is the cluster's name."""
     return _call(Command.REMOVE, spec, locals(), arguments)
 
 

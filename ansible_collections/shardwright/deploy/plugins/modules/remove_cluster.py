@@ -23,9 +23,6 @@ options:
   delete_data:
     description: Delete the data, too. To confirm, give the cluster's name.
     type: str
-  confirm_data:
-    description: Older name of delete_data.
-    type: str
   reports:
     description: "Directory of the reports. Default: reports."
     type: path

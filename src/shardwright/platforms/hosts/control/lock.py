@@ -2,8 +2,7 @@
 
 It is a `flock` on each of the three hosts with the lowest addresses. A run takes all that it can reach, and is refused
 if another run holds any of them. Two runs that each reach a majority therefore exclude each other. A run that reaches
-fewer only warns, because it may be the one that replaces the dead hosts. The first host of the spec is locked too:
-earlier releases lock only that one.
+fewer only warns, because it may be the one that replaces the dead hosts.
 
 A process on the host holds its `flock` as long as its connection to this run is open. When this run ends, even by
 SIGKILL, the connection closes and the lock is free. If the network fails without closing the connection, the missing
@@ -19,7 +18,7 @@ import secrets
 import shlex
 import threading
 import time
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable
 from contextlib import suppress
 from dataclasses import dataclass
 from enum import Enum, auto
@@ -144,12 +143,6 @@ def voters(spec: ClusterSpec) -> tuple[HostSpec, ...]:
     return tuple(sorted(spec.hosts, key=rank)[:VOTERS])
 
 
-def lock_hosts(spec: ClusterSpec) -> tuple[HostSpec, ...]:
-    """All hosts that a run locks, whatever ``--limit`` says."""
-    hosts = voters(spec)
-    return hosts if spec.hosts[0] in hosts else (*hosts, spec.hosts[0])
-
-
 class ClusterLock:
     """`ports.Lock` on the hosts of a cluster."""
 
@@ -167,7 +160,7 @@ class ClusterLock:
             ObservationError: ``lock-failed``.
         """
         token = self._token = secrets.token_hex(8)
-        self._attempts = run_parallel(lambda host: self._attempt(host, token, tries=1), lock_hosts(self._spec))
+        self._attempts = run_parallel(lambda host: self._attempt(host, token, tries=1), self._voters)
         try:
             if self._with(_Result.BUSY):
                 self._take_in_order()
@@ -180,7 +173,7 @@ class ClusterLock:
         """See `ports.Lock.require`. The run goes on without a host, as long as it holds a majority."""
         held = self._with(_Result.HELD)
         alive = [attempt for attempt in held if attempt.heartbeat and attempt.heartbeat.is_alive()]
-        if len(alive) < len(held) and self._votes(alive) < self._majority:
+        if len(alive) < len(held) and len(alive) < self._majority:
             raise lock_lost()
 
     def renew(self, host: HostSpec, *, rebooted: bool) -> None:
@@ -224,7 +217,7 @@ class ClusterLock:
 
     def _warnings(self) -> tuple[Finding, ...]:
         held = self._with(_Result.HELD, _Result.SHARED)
-        if self._votes(held) >= self._majority:
+        if len(held) >= self._majority:
             return ()
         if silent := self._with(_Result.SILENT):
             hint = "log in there and check that the login shell, sudo and flock work"
@@ -241,9 +234,6 @@ class ClusterLock:
 
     def _with(self, *results: _Result) -> list[_Attempt]:
         return [attempt for attempt in self._attempts if attempt.result in results]
-
-    def _votes(self, attempts: Sequence[_Attempt]) -> int:
-        return sum(attempt.host in self._voters for attempt in attempts)
 
     def _attempt(self, host: HostSpec, token: str, *, tries: int) -> _Attempt:
         try:

@@ -90,7 +90,7 @@ def rebuild_hint(cluster: str) -> str:
         f"shardwright remove {ENVIRONMENT} --data delete_data={cluster}  Then with the new file, and the folder that "
         f"the backup has printed:  shardwright deploy {ENVIRONMENT} --data from_backup=moving/FOLDER  "
         f"(without a password: deploy, then  shardwright restore {ENVIRONMENT} --from moving/FOLDER "
-        "--allow serves-partial-data)"
+        "--into running --allow serves-partial-data)"
     )
 
 

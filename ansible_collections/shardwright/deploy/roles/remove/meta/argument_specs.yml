@@ -20,9 +20,6 @@ argument_specs:
       shardwright_delete_data:
         description: Delete the data, too. To confirm, give the cluster's name.
         type: str
-      shardwright_confirm_data:
-        description: Older name of delete_data.
-        type: str
       shardwright_reports:
         description: "Directory of the reports. Default: reports."
         type: path

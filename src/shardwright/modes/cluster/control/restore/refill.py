@@ -208,8 +208,8 @@ def _refuse_without_servers(
     """Raise an error if there are keys for these unowned slots, because no server can take them unseen."""
     if not owners:
         hint = (
-            "the whole cluster must be rebuilt, by a restore without loses-shard. That needs hosts without servers, so "
-            f"first delete these:  shardwright remove {ENVIRONMENT} --data delete_data={name}"
+            "the whole cluster must be rebuilt, by a restore without lost-shards and loses-shard. That needs hosts without "
+            f"servers, so first delete these:  shardwright remove {ENVIRONMENT} --data delete_data={name}"
         )
         raise PlanError("no-shard-left", "no server owns a slot, so there is no cluster to repair", hint=hint)
     if slots and (saved := saved_in(slots)):
