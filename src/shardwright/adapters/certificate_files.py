@@ -62,6 +62,7 @@ from shardwright.spec.local_files.file_access import may_exist
 from shardwright.spec.local_files.regular_files import read_regular
 from shardwright.spec.model import ClusterSpec, HostSpec, KubernetesSpec
 from shardwright.spec.model.tls import CLIENT, Tls
+from shardwright.whole_files import write_whole
 
 MOST_BYTES = 1 << 20
 LOOPBACK = ("127.0.0.1", "localhost")
@@ -248,7 +249,7 @@ def _made(spec: ClusterSpec, tls: Tls) -> Certificates:
             if in_ci() or REPLACES not in path.read_text("utf-8-sig"):
                 keepable[name] = known
         if not record.exists() or not issued.issuperset(names):
-            _write(record, "".join(f"{name}\n" for name in sorted({*issued, *names})), 0o600)
+            write_whole(record, "".join(f"{name}\n" for name in sorted({*issued, *names})), 0o600)
         client = directory / f"{CLIENT}.pem"
         _leaf(client, ca, trusted, (CLIENT,), now)
         for user in spec.security.others if tls.certificate_users else ():
@@ -288,7 +289,7 @@ def note_deployed(tls: Tls, certificates: Certificates) -> None:
     with _locked(directory):
         for name, leaf in certificates.hosts.items():
             if certificates.others or name not in certificates.keepable:
-                _write(directory / f"{name}.pem", leaf.pem, 0o600)
+                write_whole(directory / f"{name}.pem", leaf.pem, 0o600)
                 (directory / WAITING / f"{name}.pem").unlink(missing_ok=True)
 
 
@@ -330,8 +331,8 @@ def certificates_of_stored_ca(spec: ClusterSpec, ca: Leaf, secret: str) -> Certi
     leaf = derived_leaf(issuer, _service_names(spec.name, spec.kubernetes), now)
     trusted, client = directory / "secret.crt", directory / f"{CLIENT}.pem"
     with _locked(directory):
-        _write(trusted, ca.certificate, 0o644)
-        _write(client, derived_leaf(issuer, (CLIENT,), now).pem, 0o600)
+        write_whole(trusted, ca.certificate, 0o644)
+        write_whole(client, derived_leaf(issuer, (CLIENT,), now).pem, 0o600)
     domain = service_domain(spec.kubernetes.namespace)
     return Certificates(ca.certificate, str(trusted), {PODS: leaf}, (str(client), str(client)), domain=domain)
 
@@ -362,8 +363,8 @@ def certificates_in_secret(spec: ClusterSpec, secret: Mapping[str, str], pods: I
     directory = _directory_for_copies(spec.tls.own)
     trusted, client = directory / "secret.crt", directory / "secret.pem"
     with _locked(directory):
-        _write(trusted, ca, 0o644)
-        _write(client, leaf.pem, 0o600)
+        write_whole(trusted, ca, 0o644)
+        write_whole(client, leaf.pem, 0o600)
     files = (str(client), str(client)) if has_both_usages(certificate) else None
     return Certificates(ca, str(trusted), {PODS: leaf}, files, domain=domain, mutual=mutual)
 
@@ -435,12 +436,12 @@ class _OwnCa:
             self._require_password()
             made = new_ca(cluster, current_time())
             key = made.key if self.password is None else encrypt_key(made.key, self.password)
-            _write(pending, made.certificate, 0o644)
-            _write(self.key, key.reveal(), 0o600)
+            write_whole(pending, made.certificate, 0o644)
+            write_whole(self.key, key.reveal(), 0o600)
         elif not pending.exists():
             hint = "copy that file from where the CA was made; or delete the key to get a new CA"
             raise self._error(f"a key without {self.certificate}", hint)
-        _write(self.certificate.with_name(NEW_CA), pending.read_text("utf-8"), 0o600)
+        write_whole(self.certificate.with_name(NEW_CA), pending.read_text("utf-8"), 0o600)
         pending.replace(self.certificate)
 
     @property
@@ -480,7 +481,7 @@ def _trusted(directory: Path, ca: str) -> tuple[str, Path]:
         both.unlink(missing_ok=True)
         return ca, directory / "ca.crt"
     trusted = f"{ca.rstrip()}\n{previous.read_text('utf-8-sig')}"
-    _write(both, trusted, 0o644)
+    write_whole(both, trusted, 0o644)
     return trusted, both
 
 
@@ -497,7 +498,7 @@ def _leaf(
     issue = derived_leaf if in_ci() else new_leaf
     made = issue(ca.issuer, names, now)
     note = REPLACES if replaces or text.startswith(REPLACES) else ""
-    _write(path, note + made.pem, 0o600)
+    write_whole(path, note + made.pem, 0o600)
     return made
 
 
@@ -505,14 +506,3 @@ def _split(pem: str) -> Leaf | None:
     """Split a file into certificate and key; None if it is cut short."""
     certificate, begin, key = pem.partition("-----BEGIN PRIVATE KEY-----")
     return Leaf(certificate, Secret(begin + key)) if begin and certificate.strip() else None
-
-
-def _write(path: Path, text: str, mode: int) -> None:
-    """Write a file whole or not at all. It has its final mode from the start, so that others can never read a key."""
-    fresh = path.with_name(f".{path.name}.new")
-    fresh.unlink(missing_ok=True)
-    with os.fdopen(os.open(fresh, os.O_WRONLY | os.O_CREAT | os.O_EXCL, mode), "w", encoding="utf-8") as file:
-        file.write(text)
-        file.flush()
-        os.fsync(file.fileno())
-    fresh.replace(path)

@@ -16,8 +16,8 @@ from shardwright.app.environment import Environment
 from shardwright.errors import PlanError
 from shardwright.model.backup_place import Place, Remote, read_place
 from shardwright.model.option_words import UNSAVED
-from shardwright.report.files import write_atomically
 from shardwright.report.ledger import make_reports_directory
+from shardwright.whole_files import PUBLIC, write_whole
 
 FORMAT = 1
 
@@ -78,7 +78,7 @@ def _write(environment: Environment, reports: Path, field: str, text: str) -> No
     make_reports_directory(reports)
     if not fields["deleted"]:
         del fields["deleted"]
-    write_atomically(path, json.dumps({"format": FORMAT, **fields}) + "\n")
+    write_whole(path, json.dumps({"format": FORMAT, **fields}) + "\n", PUBLIC)
 
 
 def _read(path: Path, field: str) -> dict[str, str]:

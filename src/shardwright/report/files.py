@@ -5,9 +5,7 @@
 
 from __future__ import annotations
 
-import os
 import re
-import tempfile
 from pathlib import Path
 
 from shardwright.model.report import Report
@@ -17,6 +15,7 @@ from shardwright.report.json_document import report_json
 from shardwright.report.junit_xml import junit_xml
 from shardwright.report.ledger import make_reports_directory, not_writable
 from shardwright.report.output import json_text, shown_values
+from shardwright.whole_files import PUBLIC, write_whole
 
 KEPT = 50
 """Number of runs of a cluster whose files are kept. The ledger has all runs."""
@@ -46,8 +45,8 @@ def write_reports(directory: Path, report: Report | None, run: RunRecord) -> Non
     try:
         make_reports_directory(directory)
         for suffix, text in texts.items():
-            write_atomically(directory / f"{stem}.{suffix}", text)
-            write_atomically(directory / f"latest.{suffix}", text)
+            write_whole(directory / f"{stem}.{suffix}", text, PUBLIC)
+            write_whole(directory / f"latest.{suffix}", text, PUBLIC)
         _delete_old(directory, _safe(run.cluster))
     except OSError as error:
         raise not_writable(directory, error) from error
@@ -67,21 +66,3 @@ def _delete_old(directory: Path, cluster: str) -> None:
 def _safe(name: str) -> str:
     """The name with all characters replaced that are unsafe in a file name."""
     return re.sub(r"[^A-Za-z0-9._-]", "_", name).lstrip(".") or "_"
-
-
-def write_atomically(path: Path, text: str) -> None:
-    """Writes a temporary file, syncs it and renames it.
-
-    All users can read the file, because CI systems may collect reports as another user.
-    """
-    fd, beside = tempfile.mkstemp(prefix=f".{path.name}-", dir=path.parent)
-    try:
-        with open(fd, "w", encoding="utf-8", errors="backslashreplace", newline="\n") as file:
-            file.write(text)
-            file.flush()
-            os.fchmod(file.fileno(), 0o644)
-            os.fsync(file.fileno())
-        os.replace(beside, path)
-    except BaseException:
-        Path(beside).unlink(missing_ok=True)
-        raise

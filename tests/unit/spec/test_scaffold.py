@@ -20,7 +20,7 @@ THREE_ZONES = [f"10.0.0.{n}@{'abc'[n % 3]}" for n in range(1, 7)]
 def refused(directory: Path, name: str, **options: object) -> list[tuple[str, str]]:
     with pytest.raises(SpecError) as caught:
         write_environment(directory, name, **options)  # type: ignore[arg-type]
-    assert sorted(directory.rglob("*.new")) == []
+    assert sorted(directory.rglob(".*")) == []
     return [(p.code, p.path) for p in caught.value.problems]
 
 

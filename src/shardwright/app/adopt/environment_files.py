@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import os
 import tempfile
 from collections.abc import Mapping
 from pathlib import Path
@@ -14,6 +13,7 @@ from shardwright.model.secret import Secret
 from shardwright.spec.load import loads
 from shardwright.spec.model import ClusterSpec
 from shardwright.spec.writing.scaffold import write_pair
+from shardwright.whole_files import PRIVATE, write_whole
 
 Files = Mapping[str, Secret]
 """The content of the files that cluster.yml names, by their paths from its directory."""
@@ -58,7 +58,4 @@ def _write_private(home: Path, files: Files) -> None:
         path = home / name
         path.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
         (path.parent / ".gitignore").write_text("# Secrets: never into a repository.\n*\n", "utf-8")
-        descriptor, unfinished = tempfile.mkstemp(dir=path.parent, prefix=".")
-        with os.fdopen(descriptor, "w", encoding="utf-8") as file:
-            file.write(content.reveal().removesuffix("\n") + "\n")
-        os.replace(unfinished, path)
+        write_whole(path, content.reveal().removesuffix("\n") + "\n", PRIVATE)

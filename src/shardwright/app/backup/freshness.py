@@ -29,10 +29,10 @@ from shardwright.model.backup import BackupSet
 from shardwright.model.backup_owner import Owner
 from shardwright.model.backup_place import Place, Remote
 from shardwright.model.report import Finding, Report, Severity
-from shardwright.report.files import write_atomically
 from shardwright.report.output import json_text
 from shardwright.spec.model import ClusterSpec
 from shardwright.spec.model.backup_schedule import BackupSchedule
+from shardwright.whole_files import PUBLIC, write_whole
 
 SECONDS = 20.0
 """Limit for reading the directory. On a hard NFS mount, a read waits as long as the file server is down."""
@@ -198,4 +198,4 @@ def _write_drill(owner: Owner, place: Place, drill: DrillRecord) -> None:
         remote_store(place).write_record(name, text.encode())
         return
     with writing(place):
-        write_atomically(place / name, text)
+        write_whole(place / name, text, PUBLIC)

@@ -14,7 +14,7 @@ from shardwright.backups.control.store import Store, open_store
 from shardwright.errors import ShardwrightError
 from shardwright.model.backup import BackupSet
 from shardwright.model.backup_place import Place, cluster_of
-from shardwright.report.files import write_atomically
+from shardwright.whole_files import PUBLIC, write_whole
 
 FORMAT = 1
 REMEMBERED = 20
@@ -48,7 +48,7 @@ def note_loaded(folder: Place, backup: BackupSet) -> str:
         record[backup.owner.digest] = sorted([*earlier, backup.name])[-REMEMBERED:]
         text = json.dumps({"format": FORMAT, "loaded": record}) + "\n"
         if isinstance(place, Path):
-            write_atomically(place / _file(backup.cluster), text)
+            write_whole(place / _file(backup.cluster), text, PUBLIC)
         else:
             remote_store(place).write_record(_file(backup.cluster), text.encode())
     except (OSError, ShardwrightError) as error:

@@ -18,9 +18,9 @@ from shardwright.app.environment import Environment, read
 from shardwright.backups.freshness import Freshness, metrics
 from shardwright.errors import ApplyError, PlanError
 from shardwright.rendering import render
-from shardwright.report.files import write_atomically
 from shardwright.spec.model.backup_schedule import BackupSchedule, Period
 from shardwright.spec.model.policies import pod_security
+from shardwright.whole_files import PUBLIC, write_whole
 
 DRILL_DELAY = 30
 """Minutes from the start of a backup to the start of a drill."""
@@ -151,6 +151,6 @@ def write_files(directory: Path, files: Mapping[str, str]) -> None:
     try:
         directory.mkdir(parents=True, exist_ok=True)
         for name, text in files.items():
-            write_atomically(directory / name, text)
+            write_whole(directory / name, text, PUBLIC)
     except OSError as error:
         raise ApplyError("render-unwritable", f"{directory}: {error}", hint="give another place with --out") from error

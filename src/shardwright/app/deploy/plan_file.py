@@ -10,7 +10,6 @@ from __future__ import annotations
 import json
 import os
 import shlex
-import tempfile
 from collections.abc import Mapping
 from pathlib import Path
 from typing import Any
@@ -25,6 +24,7 @@ from shardwright.model.price import Price
 from shardwright.model.saved_plan import SavedPlan, digest
 from shardwright.report.plan_text import SCHEMA, plan_json
 from shardwright.spec.local_files.regular_files import read_regular
+from shardwright.whole_files import PRIVATE, write_whole
 
 KIND = "shardwright-plan"
 MOST_BYTES = 256 << 20
@@ -56,7 +56,7 @@ def write_plan(path: Path, environment: Environment, made: Plan, price: Price, b
     document["checksum"] = digest(document)
     try:
         path.parent.mkdir(parents=True, exist_ok=True)
-        _write(path, json.dumps(document, indent=1) + "\n")
+        write_whole(path, json.dumps(document, indent=1) + "\n", PRIVATE)
     except OSError as error:
         raise ApplyError(
             "plan-not-writable",
@@ -139,16 +139,3 @@ def _refused(path: Path, code: str, found: str, wanted: str) -> SpecError:
     else:
         hint = f"name the file of a plan, or make one: shardwright plan {ENVIRONMENT} --out FILE"
     return SpecError([Problem(code, "", found, wanted, hint)], file=str(path))
-
-
-def _write(path: Path, text: str) -> None:
-    descriptor, beside = tempfile.mkstemp(prefix=f".{path.name}-", dir=path.parent)
-    try:
-        with open(descriptor, "w", encoding="utf-8") as file:
-            file.write(text)
-            file.flush()
-            os.fsync(file.fileno())
-        os.replace(beside, path)
-    except BaseException:
-        Path(beside).unlink(missing_ok=True)
-        raise

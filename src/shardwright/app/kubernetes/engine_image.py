@@ -13,13 +13,14 @@ from functools import cache
 from pathlib import Path
 
 from shardwright.errors import ApplyError, PlanError
-from shardwright.platforms.hosts.bundle.archive import read_bundle, read_manifest, write_whole
+from shardwright.platforms.hosts.bundle.archive import read_bundle, read_manifest
 from shardwright.platforms.hosts.bundle.lookup import default_bundle
 from shardwright.platforms.hosts.bundle.manifest import SHELL, VALKEY_REPOSITORY, Manifest
 from shardwright.platforms.kubernetes.bundled_image import EngineFiles, engine_image, image_name, own_shell
 from shardwright.platforms.kubernetes.control.images.image_libraries import surroundings
 from shardwright.platforms.kubernetes.nodes import NodeImage
 from shardwright.platforms.kubernetes.oci_archive import Image, joined
+from shardwright.whole_files import write_whole
 
 Bundles = Sequence[Path | None]
 """Archives of `shardwright bundle build`, one for each architecture. None is the default bundle."""

@@ -13,6 +13,8 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 from pathlib import Path
 
+from shardwright.whole_files import write_whole
+
 IGNORED = "__pycache__/\n.venv/\n/reports/\n/.shardwright/\npyinfra-debug.log\n"
 
 
@@ -93,9 +95,7 @@ def write_project(root: Path) -> tuple[Path, ...]:
     missing = [(root / path, text) for path, text in _files() if not _obstacle(root, path)]
     for path, text in missing:
         path.parent.mkdir(parents=True, exist_ok=True)
-        unfinished = path.with_name(f".{path.name}.new")
-        unfinished.write_text(text, "utf-8")
-        os.replace(unfinished, path)
+        write_whole(path, text)
     return tuple(path for path, _ in missing)
 
 

@@ -18,9 +18,9 @@ from shardwright.app.project.render import apply_command
 from shardwright.app.prometheus.targets import exporter_of, targets
 from shardwright.app.session import Session
 from shardwright.errors import ApplyError, PlanError
-from shardwright.report.files import write_atomically
 from shardwright.spec.model import ClusterSpec
 from shardwright.spec.model.sidecars import Listen
+from shardwright.whole_files import PUBLIC, write_whole
 
 CHECKSUMS = ".shardwright.sha256"
 """In the format of sha256sum."""
@@ -70,9 +70,11 @@ def write_monitoring(directory: Path, files: Mapping[str, str], *, force: bool) 
         for name, text in files.items():
             if outcomes[name] != "unchanged":
                 (directory / name).parent.mkdir(parents=True, exist_ok=True)
-                write_atomically(directory / name, text)
+                write_whole(directory / name, text, PUBLIC)
             checksums[name] = sha256(text.encode()).hexdigest()
-        write_atomically(directory / CHECKSUMS, "".join(f"{checksums[name]}  {name}\n" for name in sorted(checksums)))
+        write_whole(
+            directory / CHECKSUMS, "".join(f"{checksums[name]}  {name}\n" for name in sorted(checksums)), PUBLIC
+        )
     except OSError as error:
         raise ApplyError("render-unwritable", f"{directory}: {error}", hint="choose another directory") from error
     return outcomes

@@ -7,7 +7,6 @@ messages. Without hosts, the environment is this machine, as in `inventories/loc
 from __future__ import annotations
 
 import json
-import os
 import re
 from collections.abc import Sequence
 from dataclasses import dataclass, field
@@ -22,6 +21,7 @@ from shardwright.spec.memory_room import fitting_maxmemory
 from shardwright.spec.model import Domain, Mode
 from shardwright.spec.text.scalars import read_plain
 from shardwright.spec.values.names import LOCAL
+from shardwright.whole_files import write_whole
 
 SSH = {"user": "deploy", "key": "~/.ssh/id_ed25519", "known_hosts": "~/.ssh/known_hosts"}
 FIRST_PORT = 6379
@@ -127,10 +127,8 @@ def write_pair(home: Path, text: str) -> tuple[Path, Path]:
     """Writes `text` to cluster.yml, and inventory.py next to it. Each file is replaced atomically."""
     spec_file, inventory = home / "cluster.yml", home / "inventory.py"
     home.mkdir(parents=True, exist_ok=True)
-    for file, content in ((spec_file, text), (inventory, _INVENTORY)):
-        unfinished = file.with_name(f".{file.name}.new")
-        unfinished.write_text(content, "utf-8")
-        os.replace(unfinished, file)
+    write_whole(spec_file, text)
+    write_whole(inventory, _INVENTORY)
     return spec_file, inventory
 
 

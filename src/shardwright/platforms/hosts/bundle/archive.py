@@ -9,7 +9,6 @@ from __future__ import annotations
 import gzip
 import hashlib
 import io
-import os
 import posixpath
 import tarfile
 from collections.abc import Iterator, Mapping
@@ -19,6 +18,7 @@ from pathlib import Path
 from shardwright.errors import Problem, SpecError
 from shardwright.platforms.hosts.bundle.manifest import MANIFEST, BundledFile, Manifest
 from shardwright.spec.local_files.file_access import ACCESS_HINT, denial
+from shardwright.whole_files import write_whole
 
 _MAX_MANIFEST = 2**20
 _MAX_TOTAL = 2**29
@@ -47,19 +47,6 @@ def write_bundle(manifest: Manifest, contents: Mapping[str, bytes], output: Path
             tar.addfile(link)
     output.parent.mkdir(parents=True, exist_ok=True)
     write_whole(output, gzip.compress(raw.getvalue(), 9, mtime=0))
-
-
-def write_whole(output: Path, archive: bytes) -> None:
-    """Write a file whole or not at all. Raises `OSError`."""
-    part = output.with_name(f".{output.name}.{os.getpid()}")
-    try:
-        with part.open("wb") as sink:
-            sink.write(archive)
-            sink.flush()
-            os.fsync(sink.fileno())
-        part.replace(output)
-    finally:
-        part.unlink(missing_ok=True)
 
 
 def verify_bundle(path: Path) -> Manifest:
