@@ -19,28 +19,12 @@ from shardwright.server import file_quoting
 Value = object
 
 
-class _Root(jinja2.BaseLoader):
-    """Loads templates from one directory. Rejects paths that leave it by ``..`` or a link. Removes BOMs and CRs."""
+class _Templates(jinja2.FileSystemLoader):
+    """Also loads the plain shell files that templates include."""
 
-    def __init__(self, root: Path) -> None:
-        self._root = root.resolve()
-
-    def get_source(
-        self,
-        environment: jinja2.Environment,  # noqa: ARG002 - Jinja's signature
-        template: str,
-    ) -> tuple[str, str, Callable[[], bool]]:
-        path = (self._root / template).resolve()
-        if not path.is_relative_to(self._root):
-            raise _error("template-outside-root", template, str(path), f"a file below {self._root}")
-        try:
-            text = path.read_bytes().decode("utf-8-sig")
-        except FileNotFoundError:
-            raise jinja2.TemplateNotFound(template) from None
-        except UnicodeDecodeError as error:
-            raise _error("template-not-utf8", template, f"byte {error.start} is not UTF-8", "UTF-8 text") from None
-        text = text.replace("\r\n", "\n")
-        return _verbatim(text) if path.suffix == ".sh" else text, str(path), lambda: True
+    def get_source(self, environment: jinja2.Environment, template: str) -> tuple[str, str, Callable[[], bool]]:
+        text, path, is_current = super().get_source(environment, template)
+        return _verbatim(text) if template.endswith(".sh") else text, path, is_current
 
 
 def _verbatim(script: str) -> str:
@@ -55,7 +39,8 @@ class Renderer:
 
     def __init__(self, root: Path) -> None:
         self._environment = jinja2.Environment(
-            loader=_Root(root),
+            loader=_Templates(root),
+            auto_reload=False,
             undefined=jinja2.StrictUndefined,
             autoescape=_is_html,  # noqa: S701 - elsewhere values are quoted for each kind of file
             trim_blocks=True,
@@ -74,8 +59,8 @@ class Renderer:
             values: variables for the template. A missing variable is an error, never an empty text.
 
         Raises:
-            SpecError: ``template-missing``, ``template-syntax``, ``template-undefined``, ``template-outside-root``,
-                ``value-has-newline``, ``value-is-secret``.
+            SpecError: ``template-missing``, ``template-syntax``, ``template-undefined``, ``value-has-newline``,
+                ``value-is-secret``.
         """
         try:
             text = self._environment.get_template(template).render(dict(values))

@@ -79,7 +79,7 @@ def _patient(stream: TextIO | None, kind: type[io.TextIOWrapper]) -> TextIO:
     return kind(
         io.BufferedWriter(_Patient(stream.fileno(), "wb", closefd=False)),
         encoding=stream.encoding,
-        errors=stream.errors,
+        errors="backslashreplace",
         line_buffering=stream.line_buffering,
         write_through=stream.write_through,
     )

@@ -97,10 +97,7 @@ def echo_data(text: str, *, err: bool = False, nl: bool = True) -> None:
 
 
 def _write(stream: TextIO, text: str) -> None:
-    try:
-        stream.write(text)
-    except UnicodeEncodeError as error:
-        stream.write(text.encode(error.encoding, "backslashreplace").decode(error.encoding))
+    stream.write(text)
     stream.flush()
 
 
