@@ -12,7 +12,7 @@ from urllib.parse import parse_qsl, urlsplit
 from tests.kit.fake_cluster.clock import VirtualClock
 
 from shardwright.platforms.kubernetes.control.client.api import COLLECTIONS
-from shardwright.spec.text.yaml_lines import read_yaml
+from shardwright.spec.text.yaml_lines import load_own
 
 NAMESPACE = "pods"
 EPOCH = datetime(2030, 1, 1, tzinfo=UTC).timestamp()
@@ -217,4 +217,4 @@ def _kind_and_name(path: str) -> tuple[str, str]:
 
 @lru_cache(maxsize=1024)
 def _parsed(text: str) -> dict:
-    return json.loads(text) if text.startswith("{") else json.loads(json.dumps(read_yaml(text, spec=False).data))
+    return json.loads(text) if text.startswith("{") else json.loads(json.dumps(load_own(text)))

@@ -16,7 +16,7 @@ from shardwright.platforms.kubernetes.pruning import missing_protection
 from shardwright.platforms.kubernetes.terminating_claims import replacement_hazards
 from shardwright.platforms.kubernetes.volumes import changed_claims, larger_claims
 from shardwright.rendering import render
-from shardwright.spec.text.yaml_lines import read_yaml
+from shardwright.spec.text.yaml_lines import load_own
 
 OWNER = "pods/cache-shard-1-0"
 
@@ -58,7 +58,7 @@ def test_the_volume_of_another_pod_is_unknown_and_keeps_its_mark(tmp_path, verb)
 def test_the_pod_that_mounts_a_volume_is_no_member_and_has_no_secrets():
     known = environment()
     made = manifests(known.spec, next(iter(known.mode.processes.values())), wanted_members(known.spec))
-    shard = read_yaml(made[-1].text, spec=False).data["spec"]
+    shard = load_own(made[-1].text)["spec"]
     template = disk_set("d", "cache", shard["template"], "data-x", node="n2", resources=None)["spec"]["template"]
     pod, server = template["spec"], shard["template"]["spec"]
     assert not template["metadata"]["labels"].keys() & shard["selector"]["matchLabels"].keys()
@@ -70,7 +70,7 @@ def test_the_pod_that_mounts_a_volume_is_no_member_and_has_no_secrets():
 def test_a_disk_pod_repels_the_named_pods_as_its_server_would():
     known = environment()
     made = manifests(known.spec, next(iter(known.mode.processes.values())), wanted_members(known.spec))
-    server = read_yaml(made[-1].text, spec=False).data["spec"]["template"]
+    server = load_own(made[-1].text)["spec"]["template"]
     disk = disk_set("d", "cache", server, "data-a-0", node="", resources=None, repelled={"a-1"})["spec"]["template"]
     required = "requiredDuringSchedulingIgnoredDuringExecution"
     (rule,) = disk["spec"]["affinity"]["podAntiAffinity"][required]
@@ -124,6 +124,6 @@ def test_a_claim_is_lowered_only_as_far_as_kubernetes_allows(requested, capacity
         "spec": {"resources": {"requests": {"storage": requested}}},
         "status": {"capacity": {"storage": capacity}} if capacity else {},
     }
-    made = [read_yaml(one.text, spec=False).data for one in changed_claims(spec, {"data-a": claim})]
+    made = [load_own(one.text) for one in changed_claims(spec, {"data-a": claim})]
     assert [one["spec"]["resources"]["requests"]["storage"] for one in made] == ([written] if written else [])
     assert [one.code for one in larger_claims(spec, {"data-a": claim})] == ["volume-not-resized"] * warns

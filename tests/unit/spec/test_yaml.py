@@ -46,7 +46,7 @@ def test_json_is_read_as_json_does(data: dict[str, object]) -> None:
 
 @given(st.dictionaries(words, values, min_size=1, max_size=4))
 def test_what_another_library_writes_is_read_back(data: dict[str, object]) -> None:
-    document = read_yaml(pyyaml.safe_dump(data, allow_unicode=True), spec=False)
+    document = read_yaml(pyyaml.safe_dump(data, allow_unicode=True))
     assert document.problems == []
     assert document.data == data
 

@@ -9,7 +9,6 @@ from __future__ import annotations
 from collections.abc import Collection, Mapping, Sequence
 from contextlib import closing, suppress
 from dataclasses import dataclass, field, replace
-from typing import Any
 
 from shardwright.app.session import Session
 from shardwright.engines import Version, VersionRange, engine_of
@@ -36,7 +35,7 @@ from shardwright.platforms.kubernetes.pod_names import pods_of, set_of
 from shardwright.platforms.kubernetes.pods import PodState
 from shardwright.platforms.kubernetes.template_changes import annotations_of
 from shardwright.spec.model import ClusterSpec
-from shardwright.spec.text.yaml_lines import read_yaml
+from shardwright.spec.text.yaml_lines import load_own
 
 AFTER_TRIAL, AFTER_ROLL = 3600.0, 86400.0
 """Seconds until a reconciler tries again: after a trial that has failed, and after a roll that has not reached its goal."""
@@ -254,7 +253,7 @@ class PodRoll:
             return f"{silent[0]} has not told its version"
         image, product = pods_of(spec).image, engine_of(spec.engine.product.value).product
         sets = {one.name: one.text for one in rollout.blueprint.first if one.kind == "StatefulSet"}
-        stateful_set: Any = read_yaml(sets[set_of(min(self.versions))], spec=False).data
+        stateful_set = load_own(sets[set_of(min(self.versions))])
         template = stateful_set["spec"]["template"]
         for node in sorted({self.pods[name].node for name in restarting}):
             with reporting(progress, "try the image", f"{image} on {node}") as phase:

@@ -8,7 +8,6 @@ from __future__ import annotations
 import json
 from collections.abc import Collection, Mapping
 from dataclasses import replace
-from typing import Any
 
 from shardwright.engines.values import bytes_of
 from shardwright.errors import PlanError
@@ -24,7 +23,7 @@ from shardwright.server.replica_buffers import OUTPUT_LIMITS
 from shardwright.server.sized_defaults import sized_defaults
 from shardwright.spec.memory_room import most
 from shardwright.spec.model import ClusterSpec
-from shardwright.spec.text.yaml_lines import read_yaml
+from shardwright.spec.text.yaml_lines import load_own
 
 
 def maxmemory_of(spec: ClusterSpec) -> int:
@@ -62,7 +61,7 @@ def lower_limit(spec: ClusterSpec, pod: PodState) -> int:
 
 def with_old_limit(stateful_set: Manifest, limit: int, present: Object | None) -> Manifest:
     """The manifest with the resources of the `present` StatefulSet; else with the new request, and this limit or none."""
-    whole: Any = read_yaml(stateful_set.text, spec=False).data
+    whole = load_own(stateful_set.text)
     resources = server_container(whole["spec"]["template"])["resources"]
     resources.setdefault("requests", {}).setdefault("memory", resources["limits"].pop("memory"))
     if present is not None:

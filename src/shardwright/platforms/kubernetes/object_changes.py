@@ -17,7 +17,7 @@ from shardwright.platforms.kubernetes.differences import FieldChange
 from shardwright.platforms.kubernetes.manifests import Manifest
 from shardwright.platforms.kubernetes.pods import Object
 from shardwright.platforms.kubernetes.storage_class import template_class
-from shardwright.spec.text.yaml_lines import read_yaml
+from shardwright.spec.text.yaml_lines import load_own
 from shardwright.spec.values.quantity import bytes_of_quantity
 
 CLAIM = "PersistentVolumeClaim"
@@ -118,7 +118,7 @@ def without_claim_changes(manifest: Manifest, found: Mapping[str, Any] | None) -
     changed = {change.path for change in claim_changes(manifest, found)}
     if found is None or not changed:
         return manifest
-    stateful_set: Any = read_yaml(manifest.text, spec=False).data
+    stateful_set = load_own(manifest.text)
     claim = _claim(stateful_set)
     claim["resources"] = _claim(found)["resources"]
     if _CLASS in changed:

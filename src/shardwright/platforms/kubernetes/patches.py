@@ -18,7 +18,7 @@ from shardwright.platforms.kubernetes.strategic_merge import Malformed, merged
 from shardwright.server.file_quoting import json_text, yaml_text
 from shardwright.spec.model.policies import Patch
 from shardwright.spec.text.scalars import printable
-from shardwright.spec.text.yaml_lines import read_yaml
+from shardwright.spec.text.yaml_lines import load_own
 
 _KINDS = {"StatefulSet": "Pod", "Service": "Service"}
 """The kind of the patches for each kind of manifest."""
@@ -44,7 +44,7 @@ def patched(texts: Texts, patches: Sequence[Patch]) -> Texts:
 
 def patched_labels(text: str, patches: Iterable[Patch]) -> dict[str, str]:
     """The labels of the pods: those in the YAML `text`, after the patches."""
-    labels: Any = read_yaml(text, spec=False).data
+    labels = load_own(text)
     for patch in patches:
         labels |= json.loads(patch.body)["metadata"].get("labels", {}) if patch.kind == "Pod" else {}
     return {name: value for name, value in labels.items() if value is not None}
@@ -67,7 +67,7 @@ def _unused(texts: Texts, patches: Sequence[Patch]) -> Iterator[Problem]:
 
 def _patched_text(text: str, patches: Iterable[tuple[int, Patch]], problems: list[Problem]) -> str:
     """The text after these numbered patches. Adds their problems to `problems`."""
-    whole: Any = read_yaml(text, spec=False).data
+    whole = load_own(text)
     target = whole["spec"]["template"] if whole["kind"] == "StatefulSet" else whole
     ours = dict(target)
     for number, patch in patches:

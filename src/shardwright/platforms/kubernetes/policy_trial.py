@@ -28,7 +28,7 @@ from shardwright.platforms.kubernetes.trial_pod import TRIAL, set_of_one
 from shardwright.rendering import render
 from shardwright.server.restore_access import is_restoring
 from shardwright.spec.model import ClusterSpec
-from shardwright.spec.text.yaml_lines import read_yaml
+from shardwright.spec.text.yaml_lines import load_own
 
 APPLY_SECONDS = 30
 """How long the bus port may stay open before the policy counts as not enforced."""
@@ -175,5 +175,5 @@ def _is_new(blueprint: Blueprint, snapshot: Snapshot, allowed: Collection[str]) 
 
 
 def _spec_of(manifest: Manifest) -> Any:
-    whole: Any = read_yaml(manifest.text, spec=False).data
+    whole = load_own(manifest.text)
     return whole["spec"]

@@ -9,7 +9,6 @@ import json
 from base64 import b64encode
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass, field, replace
-from typing import Any
 
 from shardwright.errors import ShardwrightError
 from shardwright.model.consent import asks_for
@@ -24,7 +23,7 @@ from shardwright.platforms.kubernetes.pods import Object, server_container
 from shardwright.platforms.kubernetes.snapshot import Snapshot
 from shardwright.platforms.kubernetes.template_changes import containers_of
 from shardwright.platforms.kubernetes.volumes import used_pods
-from shardwright.spec.text.yaml_lines import read_yaml
+from shardwright.spec.text.yaml_lines import load_own
 
 _OF_ANOTHER_DEPLOYMENT = {"pods-of-other-mode", "not-alone", "restore-unfinished"}
 """After these refusals, `cluster.yml` does not tell which objects the pods need."""
@@ -96,7 +95,7 @@ def missing_objects(blueprint: Blueprint, snapshot: Snapshot) -> list[Manifest]:
 
 def with_files(manifest: Manifest, files: Mapping[str, str]) -> Manifest:
     """A ConfigMap or Secret with other content."""
-    whole: Any = read_yaml(manifest.text, spec=False).data
+    whole = load_own(manifest.text)
     whole["data"] = {
         name: b64encode(text.encode()).decode() if manifest.secret else text for name, text in files.items()
     }
@@ -113,7 +112,7 @@ def _old_set(
     manifest: Manifest, snapshot: Snapshot, used: Collection[str], refusals: Sequence[ShardwrightError]
 ) -> list[Manifest]:
     """The StatefulSet like that of another shard, with the template of its own pods; none if too little is known."""
-    stateful_set: Any = read_yaml(manifest.text, spec=False).data
+    stateful_set = load_own(manifest.text)
     spec, template = stateful_set["spec"], _running_template(snapshot, manifest.name)
     has_other_volumes = any(refusal.code == "volumes-changed" for refusal in refusals)
     # The pod without a server is no model for those with one, nor the other way round.
@@ -163,7 +162,7 @@ def _with_old_ports(manifest: Manifest, template: Object) -> Manifest:
     numbers: dict[str, int] = {}
     for container in containers_of(template):
         numbers |= {port.get("name"): port["containerPort"] for port in container.get("ports", ())}
-    service: Any = read_yaml(manifest.text, spec=False).data
+    service = load_own(manifest.text)
     ports = [port for port in service["spec"]["ports"] if port["name"] != "sentinel" or "sentinel" in numbers]
     ports = [port for port in ports if port["targetPort"] != "haproxy-reads" or "haproxy-reads" in numbers]
     # Clients of Sentinels have no port in common with those of a server that is still alone.

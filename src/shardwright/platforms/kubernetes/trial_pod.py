@@ -17,7 +17,7 @@ from shardwright.platforms.kubernetes.template_changes import pull_policies
 from shardwright.platforms.module_trial import trial_script
 from shardwright.rendering import render
 from shardwright.spec.model import ClusterSpec
-from shardwright.spec.text.yaml_lines import read_yaml
+from shardwright.spec.text.yaml_lines import load_own
 
 TRIAL = "shardwright/module-trial"
 """The label of the trial pod. It lacks the labels by which Services and deploys find members."""
@@ -72,7 +72,7 @@ def trial_set(spec: ClusterSpec, stateful_set: str) -> dict[str, Any]:
     The pod has the image, the IDs, and the volumes and init containers of patches. It has no data and no passwords. A
     deploy has no right to create pods directly.
     """
-    whole: Any = read_yaml(stateful_set, spec=False).data
+    whole = load_own(stateful_set)
     script = trial_script(f"{engine_of(spec.engine.product.value).product}-server", spec.modules)
     # The container ends after the trial, with the result as its termination message.
     wrapper = f'{{ mkdir -p /tmp/trial && sh -c "$1" sh /tmp/trial && echo {LOADED}; }} >/dev/termination-log 2>&1'

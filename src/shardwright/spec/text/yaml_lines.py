@@ -11,6 +11,7 @@ from __future__ import annotations
 import re
 from collections.abc import Iterator
 from dataclasses import dataclass, field
+from typing import Any
 
 from ruamel.yaml import YAML
 from ruamel.yaml.error import MarkedYAMLError
@@ -42,9 +43,6 @@ MAX_LENGTH = 2_000
 """Limit for the entries of any list or map in a spec. Parsing is slow, so it stops at the first one too many."""
 MAX_ENTRIES = {"hosts": MAX_LENGTH, "storage": MAX_LENGTH, "mounts": MAX_LENGTH, "settings": 500}
 """The top-level fields whose limit has a code of its own."""
-_MISPLACED = ("expected <block end>", "mapping values are not allowed", "expected the node content")
-"""What the parser says about a wrong indentation, among other things."""
-_LINE_START = re.compile(r"(?P<blanks> *)(?=[^ #])(?:(?P<dash>- +)(?:[\w.-]+(?=:))?|[\w.-]+(?=:))")
 
 Path = tuple[str | int, ...]
 
@@ -78,19 +76,19 @@ def path_text(path: Path) -> str:
     return text.removeprefix(".")
 
 
-def read_yaml(text: str, *, spec: bool = True) -> Document:
-    """Parses the only document in `text`. Never raises: all problems are in `problems`.
+def load_own(text: str) -> Any:
+    """The data of a manifest that shardwright has rendered."""
+    return YAML(typ="safe", pure=True).load(text)
 
-    Args:
-        text: YAML or JSON.
-        spec: whether it is a `cluster.yml`, which has tighter limits than other files.
-    """
-    if spec and len(text) > MAX_BYTES:
+
+def read_yaml(text: str) -> Document:
+    """Parses the only document in a spec, which is YAML or JSON. Never raises: all problems are in `problems`."""
+    if len(text) > MAX_BYTES:
         found, wanted = f"{len(text):,} characters", f"at most {MAX_BYTES:,}"
         return Document(problems=[Problem("yaml-too-large", "", found, wanted)])
     document = Document()
     try:
-        _Composer(YAML(typ="safe", pure=True).parse(text), document, spec=spec).run()
+        _Composer(YAML(typ="safe", pure=True).parse(text), document).run()
     except _Stop as stop:
         problem = stop.problem
     except MarkedYAMLError as error:
@@ -98,11 +96,7 @@ def read_yaml(text: str, *, spec: bool = True) -> Document:
     except Exception as error:  # on odd text, the library raises ValueError, AttributeError or AssertionError
         problem = _unreadable(error, text)
     else:
-        if isinstance(document.data, str) and (cause := pasted_text.leftover(text, document.line(()))):
-            return Document(problems=[cause])
         return document
-    if problem.code in ("yaml-syntax", "yaml-key-not-text"):
-        problem = pasted_text.leftover(text, problem.line) or pasted_text.cause_near(text, problem.line) or problem
     document.problems.append(problem)
     document.data = None
     return document
@@ -128,8 +122,8 @@ class _Value:
 class _Composer:
     """Turns events into data. Aliases of an anchor share one object, which is safe because nothing changes it."""
 
-    def __init__(self, events: Iterator[Event], document: Document, *, spec: bool) -> None:
-        self.events, self.document, self.spec = events, document, spec
+    def __init__(self, events: Iterator[Event], document: Document) -> None:
+        self.events, self.document = events, document
         self.other_values = 0
         self.anchors: dict[str, _Value] = {}
 
@@ -218,17 +212,17 @@ class _Composer:
         whole.characters += value.characters
         if whole.size > MAX_VALUES:
             raise _too_large(path, MAX_VALUES, "values, aliases expanded", self.document.line(path))
-        if self.spec and whole.characters > MAX_CHARACTERS:
+        if whole.characters > MAX_CHARACTERS:
             raise _too_large(path, MAX_CHARACTERS, "characters, aliases expanded", self.document.line(path))
         name = str(path[0])
-        if self.spec and len(path) == 2 and entries > (limit := MAX_ENTRIES.get(name, entries)):
+        if len(path) == 2 and entries > (limit := MAX_ENTRIES.get(name, entries)):
             found, line = f"more than {limit:,}", self.document.line((name,))
             raise _Stop(Problem(f"too-many-{name}", name, found, f"at most {limit:,}", "", line))
-        if self.spec and entries > MAX_LENGTH:
+        if entries > MAX_LENGTH:
             raise _too_large(path[:-1], MAX_LENGTH, "entries", self.document.line(path[:-1]))
 
     def _count_other(self, event: Event, path: Path) -> None:
-        if not self.spec or path[:1] == ("hosts",) or path[:2] == ("kubernetes", "nodes"):
+        if path[:1] == ("hosts",) or path[:2] == ("kubernetes", "nodes"):
             return
         self.other_values += 1
         if self.other_values > MAX_OTHER_VALUES:
@@ -237,7 +231,8 @@ class _Composer:
     def _key(self, event: Event, path: Path) -> str:
         if not isinstance(event, ScalarEvent):
             found = "a key that is a list, a map or an alias"
-            raise _Stop(Problem("yaml-key-not-text", path_text(path), found, "a word as key", "", _line(event)))
+            hint = "fill in a template's {{ ... }} first, or quote the text"
+            raise _Stop(Problem("yaml-key-not-text", path_text(path), found, "a word as key", hint, _line(event)))
         if event.tag is not None:
             self._tag(event, path)
         key = self._text(event, path)
@@ -266,7 +261,7 @@ class _Composer:
 
     def _check_characters(self, event: ScalarEvent, path: Path) -> None:
         """Stops at a look-alike in unquoted text: the structure around it may not be what the user sees."""
-        if event.style or not self.spec or _is_free_text(path):
+        if event.style or _is_free_text(path):
             return
         if problem := pasted_text.look_alike(event.value, path_text(path), _line(event)):
             raise _Stop(problem)
@@ -323,57 +318,16 @@ def _line(event: Event) -> int:
 def _syntax(error: MarkedYAMLError, text: str) -> Problem:
     """The parser's error message without the text it quotes, which may contain a secret."""
     mark = error.problem_mark or error.context_mark
-    line = mark.line + 1 if mark else 0
-    if "expected ',' or" in str(error.problem) and (last := _last_line_before(text, line, mark.column)) != line:
-        opened = f"; opened on line {error.context_mark.line + 1}" if error.context_mark else ""
-        found = "a list or map in brackets goes on after this line, without a comma" + opened
-        return Problem("yaml-syntax", "", found, "a comma, or the closing bracket", "", last)
-    raw = str(error.problem or error.context or "not YAML")
-    said = re.sub(r"'([^']*)'", lambda m: m[0] if len(m[1]) < 2 or m[1][0] == "<" else "'...'", raw)
-    if "\\t" in raw:
-        return Problem(
-            "yaml-tab", "", "a tab", "blanks: YAML does not indent with tabs", "replace it with blanks", line
-        )
-    is_about_structure = any(words in raw for words in _MISPLACED)
-    if mark and is_about_structure and (problem := _indentation(text.split("\n")[:line], mark.column)):
-        return problem
-    column = f" (column {mark.column + 1})" if mark else ""
-    hint = "quote values that hold any of  : # { } [ ] , & * ! | > ' \" % @ `"
-    return Problem("yaml-syntax", "", f"{said}{column}", "YAML 1.2", hint, line)
-
-
-def _indentation(lines: list[str], column: int) -> Problem | None:
-    """The problem if the parser stopped in this column of the last line because that line is out of step."""
-    start = _LINE_START.match(lines[-1])
-    if start is None or column > start.end():
-        return None
-    blanks, is_item = len(start["blanks"]), bool(start["dash"])
-    for number in range(len(lines) - 1, 0, -1):
-        above = _LINE_START.match(lines[number - 1])
-        if above is None or (is_item and not above["dash"]):
-            continue
-        expected = len(above["blanks"]) if is_item else len(above["blanks"] + (above["dash"] or ""))
-        if expected == blanks:
-            return None
-        neighbour = "item" if is_item else "field"
-        found = f"an indentation of {blanks}, but the {neighbour} on line {number} has one of {expected}"
-        wanted = "the same indentation for all items of a list, and for all fields of a map"
-        return Problem(
-            "yaml-syntax", "", found, wanted, f"if they belong together, indent it by {expected}", len(lines)
-        )
-    return None
-
-
-def _last_line_before(text: str, line: int, column: int) -> int:
-    """The last line with text before `line` if the parser failed at the first word of `line`; else `line`.
-
-    For an unclosed bracket, the parser reports the line after it.
-    """
-    lines = text.splitlines()[:line]
-    if lines and not re.fullmatch(r"\s*(- *|[\w.-]+ *)?", lines[-1][:column]):
-        return line
-    before = (n for n in range(line - 1, 0, -1) if lines[n - 1].partition("#")[0].strip())
-    return next(before, line)
+    line = mark.line + 1
+    if text.startswith("\t", mark.index):
+        wanted = "blanks: YAML does not indent with tabs"
+        return Problem("yaml-tab", "", "a tab", wanted, "replace it with blanks", line)
+    said = f"{error.problem} (column {mark.column + 1})"
+    if error.context and error.context_mark:  # such as the line on which an unclosed bracket begins
+        said += f", {error.context} from line {error.context_mark.line + 1}"
+    said = re.sub(r"'([^']*)'", lambda m: m[0] if len(m[1]) < 2 or m[1][0] == "<" else "'...'", said)
+    hint = "check the indentation and colons there; quote values that hold any of  : # { } [ ] , & * ! | > ' \" % @ `"
+    return Problem("yaml-syntax", "", said, "YAML 1.2", hint, line)
 
 
 def _unreadable(error: Exception, text: str) -> Problem:

@@ -81,7 +81,7 @@ from shardwright.platforms.kubernetes.volumes import growing_volumes, larger_cla
 from shardwright.ports import Clock, Fault, Lock, Supervisor
 from shardwright.server.host_drift import HostDrift
 from shardwright.spec.model import Access, ClusterSpec
-from shardwright.spec.text.yaml_lines import read_yaml
+from shardwright.spec.text.yaml_lines import load_own
 
 FailedRolls = dict[str, tuple[float, str]]
 
@@ -386,5 +386,5 @@ class KubernetesPlatform:
             blueprint = self._blueprint(read_snapshot(self.api, self.spec))
             sets = [one for one in blueprint.final if one.kind == "StatefulSet"]
             wanted = next((one for one in sets if one.name == stateful_set), sets[0])
-            found = read_yaml(wanted.text, spec=False).data
+            found = load_own(wanted.text)
         return dict(found["spec"]["template"])

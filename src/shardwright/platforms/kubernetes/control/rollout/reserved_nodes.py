@@ -21,7 +21,7 @@ from shardwright.platforms.kubernetes.object_changes import ObjectChange
 from shardwright.platforms.kubernetes.pod_names import set_of, spread_group
 from shardwright.ports import Clock
 from shardwright.spec.model import ClusterSpec
-from shardwright.spec.text.yaml_lines import read_yaml
+from shardwright.spec.text.yaml_lines import load_own
 from shardwright.waiting import Wait
 
 LIMIT = 30.0
@@ -45,7 +45,7 @@ class NodeReservations:
             manifest = change.manifest
             sets_count = not change.fields or any(field.path == "spec.replicas" for field in change.fields)
             if manifest.kind == "StatefulSet" and sets_count:
-                stateful_set: Any = read_yaml(manifest.text, spec=False).data
+                stateful_set = load_own(manifest.text)
                 members += [f"{manifest.name}-{n}" for n in range(stateful_set["spec"]["replicas"])]
                 templates[manifest.name] = stateful_set["spec"]["template"]
         return self.for_pods(members, members, templates.__getitem__) if members else nullcontext()

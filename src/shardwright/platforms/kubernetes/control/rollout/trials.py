@@ -13,7 +13,6 @@ from base64 import b64decode
 from collections import Counter
 from collections.abc import Callable, Collection, Sequence
 from contextlib import ExitStack
-from typing import Any
 from uuid import uuid4
 
 from shardwright.engines import Version, blocked, engine_of, identify_binary
@@ -54,7 +53,7 @@ from shardwright.platforms.module_trial import HINT
 from shardwright.ports import Clock
 from shardwright.spec.model import ClusterSpec
 from shardwright.spec.model.sidecars import IMAGES
-from shardwright.spec.text.yaml_lines import read_yaml
+from shardwright.spec.text.yaml_lines import load_own
 from shardwright.waiting import Wait
 
 CONNECT_SECONDS, ANSWER_SECONDS = 5.0, 10.0
@@ -92,7 +91,7 @@ def try_images(api: Api, clock: Clock, rollout: Rollout, progress: Progress) -> 
         is_written = any(change.manifest.name == name for change in rollout.changes)
         if name not in sets or not (is_alone or is_written or new_programs):
             continue
-        stateful_set: Any = read_yaml(sets[name], spec=False).data
+        stateful_set = load_own(sets[name])
         template = stateful_set["spec"]["template"]
         old = rollout.snapshot.sets.get(name, stateful_set)["spec"]["template"]
         if is_alone or name not in rollout.snapshot.sets:  # not the pod itself: webhooks may have rewritten its images
