@@ -6,15 +6,13 @@ later checks look only at the rest.
 
 from __future__ import annotations
 
-import re
 from collections.abc import Callable, Mapping
-from copy import deepcopy
 from dataclasses import dataclass, field, replace
 from functools import cache
 from pathlib import Path as FilePath
-from typing import Any, TypeVar
+from typing import Annotated, Any, TypeVar
 
-from pydantic import TypeAdapter, ValidationError
+from pydantic import BeforeValidator, TypeAdapter, ValidationError
 
 from shardwright.errors import Problem, SpecError
 from shardwright.model.secret import Secret
@@ -27,7 +25,7 @@ from shardwright.spec.schema.document import (
     SshSection,
 )
 from shardwright.spec.schema.field_hints import hint_for
-from shardwright.spec.schema.section import Section
+from shardwright.spec.schema.section import Section, as_meant
 from shardwright.spec.schema.sections import fields_at, place_of, sections
 from shardwright.spec.schema.security import UserSection
 from shardwright.spec.schema.storage import MountSection, StorageSection
@@ -244,7 +242,7 @@ def _section(made: Draft, name: str, value: object) -> None:
         made.sections[name] = _users(made, value)
         return
     try:
-        made.sections[name] = _validated(_adapter(name), value)
+        made.sections[name] = _adapter(name).validate_python(value, strict=True)
     except ValidationError as error:
         _report(made, (name,), error)
 
@@ -257,7 +255,7 @@ def _items(made: Draft, name: str, value: list[object]) -> None:
     adapter = _adapter("inventory hosts[]" if name == "hosts" and made.inventory_names else f"{name}[]")
     for n, item in enumerate(value):
         try:
-            items.append((n, _validated(adapter, item)))
+            items.append((n, adapter.validate_python(item, strict=True)))
         except ValidationError as error:
             _report(made, (name, n), error)
     if name == "hosts":
@@ -284,7 +282,7 @@ def _users(made: Draft, value: dict[str, object]) -> dict[str, UserSection]:
     users: dict[str, UserSection] = {}
     for key, item in value.items():
         try:
-            users[key] = _validated(_adapter("users[]"), item)
+            users[key] = _adapter("users[]").validate_python(item, strict=True)
         except ValidationError as error:
             _report(made, ("users", key), error)
     return users
@@ -292,47 +290,12 @@ def _users(made: Draft, value: dict[str, object]) -> dict[str, UserSection]:
 
 @cache
 def _adapter(name: str) -> TypeAdapter[Any]:
+    kind: Any
     if name == "users[]":
-        return TypeAdapter(UserSection)
-    if name.endswith("[]"):
-        return TypeAdapter(_ITEMS[name])
-    return TypeAdapter(SpecSection.model_fields[name].rebuild_annotation())
-
-
-def _validated(adapter: TypeAdapter[Any], value: object) -> Any:
-    """Validates `value`. Quotes, as templates write them, don't matter where the field's type leaves no doubt.
-
-    Raises:
-        ValidationError: it is invalid.
-    """
-    try:
-        return adapter.validate_python(value, strict=True)
-    except ValidationError as error:
-        details = error.errors(include_url=False)
-    value = deepcopy(value)  # aliases share it
-    for detail in details:
-        given, place = detail["input"], detail["loc"]
-        meant = _meant(detail["type"], given)
-        if meant is None:
-            continue
-        if not place:
-            value = meant
-        elif isinstance(value, str | int):  # the short form of a section
-            continue
-        elif isinstance(parent := _value_at(value, place[:-1]), dict | list) and _value_at(value, place) == given:
-            parent[place[-1]] = meant  # type: ignore[index]
-    return adapter.validate_python(value, strict=True)
-
-
-def _meant(kind: str, value: object) -> int | bool | str | None:
-    """The value in the type that the error `kind` asks for: 2 for ``"2"``, and the other way round; else None."""
-    if kind == "string_type" and type(value) is int:
-        return str(value)
-    if kind == "int_type" and isinstance(value, str) and re.fullmatch(r"0|[1-9][0-9]{0,17}", value):
-        return int(value)
-    if kind in ("bool_type", "model_type") and isinstance(value, str):
-        return {"true": True, "false": False}.get(value.lower())
-    return None
+        kind = UserSection
+    else:
+        kind = _ITEMS[name] if name.endswith("[]") else SpecSection.model_fields[name].rebuild_annotation()
+    return TypeAdapter(Annotated[kind, BeforeValidator(lambda value: as_meant(kind, value))])
 
 
 def _report(made: Draft, at: Path, error: ValidationError) -> None:
