@@ -53,7 +53,7 @@ EFFECTS = {"asyncio", "http", "multiprocessing", "random", "secrets", "select", 
 EFFECTS |= {"tempfile", "threading", "time", "urllib"}
 # What writes reports and makes bundles acts on files.
 WRITERS = ("shardwright/report/ledger.py", "shardwright/report/files.py", "shardwright/report/terminal.py")
-WRITERS += ("shardwright/report/closed_pipe.py", "shardwright/platforms/hosts/bundle/")
+WRITERS += ("shardwright/whole_files.py", "shardwright/report/closed_pipe.py", "shardwright/platforms/hosts/bundle/")
 # They read the files and run the password commands that a spec names, and ask git whether a password is tracked.
 READERS = ("shardwright/spec/checks/security.py", "shardwright/spec/local_files/password_command.py")
 # The clock itself, the lock of known_hosts, and the process that holds a play's lock. None runs in virtual time.

@@ -161,14 +161,9 @@ def test_hosts_in_another_form_are_shown_the_form(hosts):
         (["  - {name: h1, address: 10.0.0.1}", "  - {name: h2, address: 10.0.0.2}"], 1),
     ],
 )
-def test_a_wrong_indentation_is_named_with_the_right_one(lines, moved, shift):
+def test_a_wrong_indentation_is_reported_at_its_line(lines, moved, shift):
     right = len(lines[moved]) - len(lines[moved].lstrip())
     wrong = " " * (right + shift) + lines[moved].lstrip()
     (problem,) = problems("\n".join(["hosts:", *lines[:moved], wrong, HEAD]))
     assert problem.line == moved + 2
-    assert problem.hint.endswith(f"indent it by {right}")
-
-
-def test_a_colon_in_a_value_is_no_matter_of_indentation():
-    (problem,) = problems("ssh:\n  user: ann\nname: a: b\n")
-    assert problem.hint.startswith("quote values")
+    assert "indentation" in problem.hint

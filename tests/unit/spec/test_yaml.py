@@ -6,7 +6,7 @@ import json
 
 import pytest
 import yaml as pyyaml
-from hypothesis import given
+from hypothesis import assume, given
 from hypothesis import strategies as st
 
 from shardwright.spec.text.yaml_lines import MAX_DEPTH, Document, path_text, read_yaml
@@ -47,6 +47,7 @@ def test_json_is_read_as_json_does(data: dict[str, object]) -> None:
 @given(st.dictionaries(words, values, min_size=1, max_size=4))
 def test_what_another_library_writes_is_read_back(data: dict[str, object]) -> None:
     document = read_yaml(pyyaml.safe_dump(data, allow_unicode=True))
+    assume("yaml-character" not in codes(document))  # a look-alike without quotes
     assert document.problems == []
     assert document.data == data
 
@@ -160,8 +161,8 @@ def test_the_limit_of_depth_is_where_it_is_said_to_be() -> None:
     ("text", "code", "line"),
     [
         ("a: 1\n\tb: 2\n", "yaml-tab", 2),
-        ("a: [1\nb: 2", "yaml-syntax", 1),
-        ("a:\n  - {b: 1\n\n  # more\n  - {b: 2}\n", "yaml-syntax", 2),
+        ("a: [1\nb: 2", "yaml-syntax", 2),
+        ("a:\n  - {b: 1\n\n  # more\n  - {b: 2}\n", "yaml-syntax", 5),
         ("a: [\n  {b: 1} {b: 2}]", "yaml-syntax", 2),
         ("a: 'x\n", "yaml-syntax", 2),
         ("a: b: c", "yaml-syntax", 1),

@@ -324,7 +324,11 @@ def _syntax(error: MarkedYAMLError, text: str) -> Problem:
         return Problem("yaml-tab", "", "a tab", wanted, "replace it with blanks", line)
     said = f"{error.problem} (column {mark.column + 1})"
     if error.context and error.context_mark:  # such as the line on which an unclosed bracket begins
-        said += f", {error.context} from line {error.context_mark.line + 1}"
+        begin = error.context_mark
+        unquoted = re.split("[\n#\"']", text[begin.index :], maxsplit=1)[0]
+        if problem := pasted_text.look_alike(unquoted, "", begin.line + 1):  # nobody could see it in the file
+            return problem
+        said += f", {error.context} from line {begin.line + 1}"
     said = re.sub(r"'([^']*)'", lambda m: m[0] if len(m[1]) < 2 or m[1][0] == "<" else "'...'", said)
     hint = "check the indentation and colons there; quote values that hold any of  : # { } [ ] , & * ! | > ' \" % @ `"
     return Problem("yaml-syntax", "", said, "YAML 1.2", hint, line)
