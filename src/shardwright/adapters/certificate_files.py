@@ -51,15 +51,15 @@ from shardwright.server.certificates import (
     new_ca,
     new_leaf,
     open_ca,
+    public_part,
     read_leaf,
     server_name,
     trusts,
 )
-from shardwright.server.pem import decode, public_part
 from shardwright.spec.checks.kubernetes import service_domain
 from shardwright.spec.checks.security import UNREAD
 from shardwright.spec.local_files.file_access import may_exist
-from shardwright.spec.local_files.regular_files import read_regular
+from shardwright.spec.local_files.regular_files import encoding_of, read_regular
 from shardwright.spec.model import ClusterSpec, HostSpec, KubernetesSpec
 from shardwright.spec.model.tls import CLIENT, Tls
 from shardwright.whole_files import write_whole
@@ -222,7 +222,7 @@ def _read(path: str, field: str, problems: list[Problem], *, secret: bool = Fals
     if secret and mode & 0o077:
         wanted = "a file that only its owner can read"
         problems.append(Problem("tls-key-mode", field, f"{path} has mode {mode:04o}", wanted, f"chmod 600 {path}"))
-    return decode(raw)
+    return raw.decode(encoding_of(raw), "replace")
 
 
 def _made(spec: ClusterSpec, tls: Tls) -> Certificates:

@@ -22,7 +22,6 @@ from cryptography.x509.oid import ExtendedKeyUsageOID, NameOID
 
 from shardwright.model.certificates import Certificates, Leaf
 from shardwright.model.secret import Secret
-from shardwright.server.pem import private_part, public_part
 
 CA_DAYS = 3650
 LEAF_DAYS = 365
@@ -38,6 +37,8 @@ BOTH = (ExtendedKeyUsageOID.SERVER_AUTH, ExtendedKeyUsageOID.CLIENT_AUTH)
 """The members of a cluster are both servers and clients of each other."""
 
 Chain = Sequence[x509.Certificate]
+_FROM_JSON = 'if it was copied from JSON: printf %b "$(cat FILE)" >NEW'
+_CONVERT = f"convert each certificate: openssl x509 -in FILE -out NEW; {_FROM_JSON}"
 
 
 @dataclass(frozen=True, slots=True)
@@ -150,21 +151,37 @@ def open_ca(certificate: str, key: Secret, password: Secret | None) -> Leaf:
     return _leaf(made, loaded)
 
 
+def public_part(text: str) -> str:
+    """Return only the certificates of a text, as OpenSSL writes them. A damaged text is returned as it is."""
+    try:
+        return _texts(_load_all(text))
+    except ValueError:
+        return text
+
+
+def _private_part(text: str) -> Secret:
+    """Return only the key of a text, in the format that it has there. A damaged or encrypted one is returned as it is."""
+    try:
+        key = serialization.load_pem_private_key(text.encode(), None)
+    except (ValueError, TypeError, UnsupportedAlgorithm):
+        return Secret(text)
+    formats = serialization.PrivateFormat
+    form = formats.PKCS8 if "BEGIN PRIVATE KEY" in text else formats.TraditionalOpenSSL
+    return Secret(key.private_bytes(serialization.Encoding.PEM, form, serialization.NoEncryption()).decode())
+
+
 def read_leaf(certificates: str, key: str) -> Leaf:
     """Return a certificate and its key in the form that servers need. `faults` reports texts that can't be read.
 
     Some exports begin with the root, so the certificate of the key is moved to the front.
     """
-    leaf = Leaf(public_part(certificates), Secret(private_part(key)))
+    leaf = Leaf(public_part(certificates), _private_part(key))
     try:
-        chain = x509.load_pem_x509_certificates(leaf.certificate.encode())
+        chain = _load_all(leaf.certificate)
     except ValueError:
         return leaf
     own = next((one for one in chain if not any(_key(one, leaf.key))), chain[0])
-    if own == chain[0]:
-        return leaf
-    ordered = (own, *(one for one in chain if one != own))
-    return Leaf("".join(one.public_bytes(serialization.Encoding.PEM).decode() for one in ordered), leaf.key)
+    return Leaf(_texts([own, *(one for one in chain if one is not own)]), leaf.key)
 
 
 def faults(ca: str, leaf: Leaf, address: str, now: datetime, *, mutual: bool = True) -> tuple[Fault, ...]:
@@ -173,10 +190,9 @@ def faults(ca: str, leaf: Leaf, address: str, now: datetime, *, mutual: bool = T
     With `mutual`, the server also presents it as a client of other servers.
     """
     try:
-        trusted = x509.load_pem_x509_certificates(ca.encode())
-        chain = x509.load_pem_x509_certificates(leaf.certificate.encode())
+        trusted, chain = _load_all(ca), _load_all(leaf.certificate)
     except ValueError as error:
-        return (Fault("tls-not-pem", str(error)[:200], "certificates as PEM text", "openssl x509 -in FILE -noout"),)
+        return (Fault("tls-not-pem", str(error)[:200], "certificates as PEM text", _CONVERT),)
     return (*_key(chain[0], leaf.key), *_chain_faults(chain, trusted, address, now), *_usages(chain[0], mutual=mutual))
 
 
@@ -304,14 +320,25 @@ def _key(certificate: x509.Certificate, secret: Secret) -> Iterator[Fault]:
         yield Fault("tls-key-encrypted", "a key that needs a password", "a key without one", hint)
         return
     except (ValueError, UnsupportedAlgorithm):
-        yield Fault(
-            "tls-not-pem", "no private key that can be read", "a key as PEM text", "openssl pkey -in KEY -noout"
-        )
+        hint = f"convert it: openssl pkey -in FILE -out NEW; {_FROM_JSON}"
+        yield Fault("tls-not-pem", "no private key that can be read", "a key as PEM text", hint)
         return
     form = serialization.Encoding.DER, serialization.PublicFormat.SubjectPublicKeyInfo
     if key.public_key().public_bytes(*form) != certificate.public_key().public_bytes(*form):
         hint = "compare: openssl x509 -in CERT -noout -pubkey; openssl pkey -in KEY -pubout"
         yield Fault("tls-key-mismatch", "the key of another certificate", "the key of this one", hint)
+
+
+def _texts(certificates: Sequence[x509.Certificate]) -> str:
+    return "".join(one.public_bytes(serialization.Encoding.PEM).decode() for one in certificates)
+
+
+def _load_all(pem: str) -> list[x509.Certificate]:
+    """Like `_load`, which skips a certificate that is cut short or of another kind, but raises `ValueError` then."""
+    certificates = _load(pem)
+    if pem.count(" CERTIFICATE-----") != 2 * len(certificates):
+        raise ValueError("a certificate that is cut short, or does not begin with BEGIN CERTIFICATE")
+    return certificates
 
 
 def _load(pem: str) -> list[x509.Certificate]:

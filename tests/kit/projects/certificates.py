@@ -19,7 +19,6 @@ SAVED: dict[str, Callable[[str], bytes]] = {
     "indented": lambda text: "".join(f"    {line} \n\n" for line in text.splitlines()).encode(),
     "no final newlines": lambda text: re.sub(r"(END [A-Z ]+-----)\n", r"\1", text).encode(),
     "one line": lambda text: text.replace("\n", " ").encode(),
-    "JSON": lambda text: text.replace("\n", "\\n").encode(),
 }
 """Ways in which editors and exports save PEM text."""
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import shutil
 import stat
+import subprocess
 from dataclasses import replace
 from datetime import timedelta
 from hashlib import sha256
@@ -179,6 +180,25 @@ def test_one_file_may_have_the_key_and_the_chain_in_any_order(tmp_path: Path) ->
     found = certificates_of(one_host(tmp_path, "all.pem", "all.pem"))
     assert found is not None
     assert (found.ca, found.hosts["h1"].pem) == wanted
+
+
+def test_a_ca_that_is_cut_short_is_not_left_out_in_silence(tmp_path: Path) -> None:
+    ca = Authority(tmp_path)
+    ca.leaf("h1", lab().hosts[0].address)
+    ca.cert.write_text(ca.cert.read_text() + Authority(tmp_path, "other").cert.read_text()[:-60])
+    assert codes_of(one_host(tmp_path)) == {"tls-not-pem"}
+
+
+@pytest.mark.parametrize("which", [0, 1], ids=["certificate", "key"])
+def test_the_hint_converts_a_file_that_was_copied_from_json(tmp_path: Path, which: int) -> None:
+    file = Authority(tmp_path).leaf("h1", lab().hosts[0].address)[which]
+    text = file.read_text()
+    file.write_text(text.replace("\n", "\\n"))
+    with pytest.raises(SpecError) as caught:
+        certificates_of(one_host(tmp_path))
+    command = caught.value.problems[0].hint.partition("from JSON: ")[2].replace("FILE", file.name)
+    subprocess.run(["sh", "-c", command], cwd=tmp_path, check=True, timeout=30)
+    assert (tmp_path / "NEW").read_text() == text
 
 
 def test_damaged_files_are_refused(tmp_path: Path) -> None:

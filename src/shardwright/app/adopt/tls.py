@@ -22,9 +22,9 @@ from shardwright.model.loss import Loss
 from shardwright.model.report import Finding, Severity
 from shardwright.model.seat import Seat
 from shardwright.model.wording import listed
-from shardwright.server.certificates import current_time, fingerprint, served_faults
-from shardwright.server.pem import decode, public_part
+from shardwright.server.certificates import current_time, fingerprint, public_part, served_faults
 from shardwright.server.replies import printable
+from shardwright.spec.local_files.regular_files import encoding_of
 from shardwright.spec.model import ClusterSpec, HostSpec
 from shardwright.spec.model.tls import AuthClients, Tls
 
@@ -55,12 +55,12 @@ class TlsClient:
         self._context.check_hostname = False
         reading = files.ca
         try:
-            self.ca = public_part(decode(files.ca.read_bytes()))
+            self.ca = _certificates_in(files.ca)
             self._context.load_verify_locations(cadata=self.ca)
             self.certificate = ""
             if files.cert is not None:
                 reading = files.cert
-                self.certificate = public_part(decode(files.cert.read_bytes()))
+                self.certificate = _certificates_in(files.cert)
                 reading = files.key or files.cert
                 self._context.load_cert_chain(files.cert, files.key, password="")  # never prompts
         except (OSError, ValueError, TypeError) as error:
@@ -185,3 +185,8 @@ def _chain(spec: ClusterSpec, host: HostSpec, client: TlsClient) -> str:
                 "adopt-tls", text, hint=f"{fault.hint}; load it with CONFIG SET tls-cert-file, and adopt again"
             )
     return next(iter(chains.values()), "")
+
+
+def _certificates_in(file: Path) -> str:
+    raw = file.read_bytes()
+    return public_part(raw.decode(encoding_of(raw), "replace"))

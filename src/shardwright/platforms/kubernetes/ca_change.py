@@ -16,8 +16,7 @@ from shardwright.model.certificates import PODS, Certificates
 from shardwright.model.process import SERVER
 from shardwright.model.report import Finding, Severity
 from shardwright.model.wording import listed
-from shardwright.server.certificates import trusts
-from shardwright.server.pem import public_part
+from shardwright.server.certificates import public_part, trusts
 
 SENTINEL, PROXIES = "sentinel", ("haproxy", "haproxy-reads")
 

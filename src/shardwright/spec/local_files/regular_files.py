@@ -33,10 +33,15 @@ def read_regular(path: Path, limit: int) -> tuple[bytes, int]:
     return raw, stat.S_IMODE(status.st_mode)
 
 
+def encoding_of(raw: bytes) -> str:
+    """UTF-16 if the file has its byte order mark, as Windows PowerShell writes it; else UTF-8."""
+    return "utf-16" if raw.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE)) else "utf-8"
+
+
 def decoded(raw: bytes) -> str:
-    """The text without its byte order mark: UTF-8, or UTF-16 with a mark, as Windows PowerShell writes it.
+    """The text without its byte order mark.
 
     Raises:
-        UnicodeDecodeError: it is neither.
+        UnicodeDecodeError: it is neither UTF-8 nor UTF-16.
     """
-    return raw.decode("utf-16" if raw.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE)) else "utf-8-sig")
+    return raw.decode(encoding_of(raw)).removeprefix("\ufeff")
