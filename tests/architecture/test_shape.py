@@ -43,6 +43,8 @@ DOORS = {
     "rich": ["shardwright/report/terminal.py", "shardwright/report/terminal_tables.py"],
     "click": ["shardwright/frontends/cli/"],
     "packaging": ["shardwright/app/project/installed_files.py"],
+    "anycrc": ["shardwright/backups/crc64.py"],
+    "elftools": ["shardwright/platforms/hosts/bundle/elf.py"],
     "patchelf": ["shardwright/platforms/hosts/bundle/"],
     "debian": ["shardwright/platforms/hosts/bundle/"],
 }

@@ -7,17 +7,12 @@ one may compress its snapshots, or end them in another way.
 from __future__ import annotations
 
 import os
-import subprocess
-import sys
 from dataclasses import dataclass
 from pathlib import Path
 
-from shardwright.backups import crc64
-from shardwright.backups.control.child_process import child_process
-from shardwright.backups.control.snapshot_server import reading_limit
+from shardwright.backups.crc64 import crc64
 from shardwright.engines import Version, is_known_series
 from shardwright.engines.snapshot_formats import format_in, is_listed, reads, reads_from
-from shardwright.errors import ApplyError
 from shardwright.model.backup import SnapshotCheck
 from shardwright.ports import Clock
 
@@ -25,11 +20,7 @@ Engine = tuple[str, Version]
 """Product and version."""
 HEADER, CHECKSUM = 9, 8
 """Bytes."""
-_PRINT_CRC = """
-import runpy, sys
-with open(sys.argv[2], "rb") as file:
-    print(runpy.run_path(sys.argv[1])["crc64_of_parts"](iter(lambda: file.read(1 << 20), b"")))
-"""
+PART = 1 << 20
 
 
 @dataclass(frozen=True, slots=True)
@@ -64,16 +55,9 @@ class ReceivedSnapshot:
         return None if is_known_series(*self.writer) else SnapshotCheck.TRANSFER
 
     def _crc(self, clock: Clock) -> int:
-        """Compute it in a process of its own. In a thread, it would use one core for all shards, and stall their streams."""
-        line = (sys.executable, "-P", "-c", _PRINT_CRC, crc64.__file__, self.file)
-        try:
-            with child_process(line, reading_limit(self.file), clock) as process:
-                status, output = process.result()
-        except subprocess.TimeoutExpired as error:
-            status, output = 1, f"it did not finish within {error.timeout:.0f} s"
-        last_line = output.strip().rpartition("\n")[2]
-        if status or not last_line.isdecimal():
-            text = f"{self.file}: its checksum was not computed: {last_line or f'exit status {status}'}"
-            hint = "name a server of the cluster's version on this machine: --data server=FILE"
-            raise ApplyError("local-engine-failed", text, hint=hint)
-        return int(last_line)
+        crc = 0
+        with self.file.open("rb") as stream:
+            while part := stream.read(PART):
+                crc = crc64(part, crc)
+                clock.sleep(0)  # the streams of other shards go on, and a run that was stopped ends
+        return crc

@@ -5,12 +5,16 @@ It reads only 64-bit little-endian files, which Linux uses on x86_64 and aarch64
 
 from __future__ import annotations
 
+import io
 import struct
 from dataclasses import dataclass
 
-_MACHINES = {62: "x86_64", 183: "aarch64"}
-_PT_LOAD, _PT_DYNAMIC, _PT_INTERP = 1, 2, 3
-_DT_NEEDED, _DT_STRTAB, _DT_SONAME = 1, 5, 14
+from elftools.common.exceptions import ELFError
+from elftools.elf.dynamic import DynamicSegment
+from elftools.elf.elffile import ELFFile
+from elftools.elf.segments import InterpSegment
+
+_MACHINES = {"EM_X86_64": "x86_64", "EM_AARCH64": "aarch64"}
 
 
 @dataclass(frozen=True, slots=True)
@@ -21,14 +25,6 @@ class Elf:
     interpreter: tuple[int, int, str] | None
     needed: tuple[str, ...]
     soname: str | None
-
-
-@dataclass(frozen=True, slots=True)
-class _Segment:
-    kind: int
-    offset: int
-    address: int
-    size: int
 
 
 def is_elf(data: bytes) -> bool:
@@ -44,63 +40,26 @@ def read_elf(data: bytes) -> Elf:
     """
     if not is_elf(data):
         raise ValueError("not a 64-bit little-endian ELF file")
+    interpreter, needed, soname = None, [], None
     try:
-        (machine,) = struct.unpack_from("<H", data, 18)
-        segments = _segments(data)
-        dynamic = _dynamic(data, segments)
-        names = [_string(data, segments, dynamic, offset) for tag, offset in dynamic if tag == _DT_NEEDED]
-        sonames = [_string(data, segments, dynamic, offset) for tag, offset in dynamic if tag == _DT_SONAME]
-    except (struct.error, OverflowError, KeyError) as error:
+        file = ELFFile(io.BytesIO(data))
+        for segment in file.iter_segments():
+            if isinstance(segment, InterpSegment):
+                interpreter = segment["p_offset"], segment["p_filesz"], segment.get_interp_name()
+            if isinstance(segment, DynamicSegment):
+                needed = [vars(tag)["needed"] for tag in segment.iter_tags("DT_NEEDED")]
+                soname = next((vars(tag)["soname"] for tag in segment.iter_tags("DT_SONAME")), None)
+    except ELFError as error:
         raise ValueError(f"ELF file cut short or damaged: {error}") from None
-    if machine not in _MACHINES:
+    if (machine := file["e_machine"]) not in _MACHINES:
         raise ValueError(f"machine {machine} is neither x86_64 nor aarch64")
-    soname = sonames[0] if sonames else None
-    return Elf(_MACHINES[machine], _interpreter(data, segments), tuple(names), soname)
+    return Elf(_MACHINES[machine], interpreter, tuple(needed), soname)
 
 
 def stripped(data: bytes) -> bytes:
     """The content of an ELF file without what the loader ignores: debug information, symbols and the section table."""
-    end = max(segment.offset + segment.size for segment in _segments(data))
+    end = max(segment["p_offset"] + segment["p_filesz"] for segment in ELFFile(io.BytesIO(data)).iter_segments())
     kept = bytearray(data[:end])
     struct.pack_into("<Q", kept, 40, 0)  # where the section table is
     struct.pack_into("<HH", kept, 60, 0, 0)  # how many sections it has, and which one has their names
     return bytes(kept)
-
-
-def _segments(data: bytes) -> list[_Segment]:
-    (table,) = struct.unpack_from("<Q", data, 32)
-    size, count = struct.unpack_from("<HH", data, 54)
-    found = []
-    for number in range(count):
-        kind, _, offset, address, _, length = struct.unpack_from("<IIQQQQ", data, table + number * size)
-        found.append(_Segment(kind, offset, address, length))
-    return found
-
-
-def _interpreter(data: bytes, segments: list[_Segment]) -> tuple[int, int, str] | None:
-    for segment in segments:
-        if segment.kind == _PT_INTERP:
-            raw = data[segment.offset : segment.offset + segment.size]
-            return segment.offset, segment.size, raw.split(b"\0", 1)[0].decode()
-    return None
-
-
-def _dynamic(data: bytes, segments: list[_Segment]) -> list[tuple[int, int]]:
-    entries: list[tuple[int, int]] = []
-    for segment in segments:
-        if segment.kind == _PT_DYNAMIC:
-            for place in range(segment.offset, segment.offset + segment.size, 16):
-                tag, value = struct.unpack_from("<QQ", data, place)
-                if tag == 0:
-                    break
-                entries.append((tag, value))
-    return entries
-
-
-def _string(data: bytes, segments: list[_Segment], dynamic: list[tuple[int, int]], offset: int) -> str:
-    address = dict(dynamic)[_DT_STRTAB] + offset
-    for segment in segments:
-        if segment.kind == _PT_LOAD and segment.address <= address < segment.address + segment.size:
-            start = address - segment.address + segment.offset
-            return data[start : data.index(b"\0", start)].decode()
-    raise ValueError("a name lies outside the file")
