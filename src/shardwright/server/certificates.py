@@ -37,8 +37,8 @@ BOTH = (ExtendedKeyUsageOID.SERVER_AUTH, ExtendedKeyUsageOID.CLIENT_AUTH)
 """The members of a cluster are both servers and clients of each other."""
 
 Chain = Sequence[x509.Certificate]
-_FROM_JSON = 'if it was copied from JSON: printf %b "$(cat FILE)" >NEW'
-_CONVERT = f"convert each certificate: openssl x509 -in FILE -out NEW; {_FROM_JSON}"
+_TIDY = """to remove empty lines and the escapes of JSON: (umask 077; printf %b "$(cat FILE)" | awk NF >NEW)"""
+_CONVERT = f"convert each certificate: openssl x509 -in FILE -out NEW; {_TIDY}"
 
 
 @dataclass(frozen=True, slots=True)
@@ -320,7 +320,7 @@ def _key(certificate: x509.Certificate, secret: Secret) -> Iterator[Fault]:
         yield Fault("tls-key-encrypted", "a key that needs a password", "a key without one", hint)
         return
     except (ValueError, UnsupportedAlgorithm):
-        hint = f"convert it: openssl pkey -in FILE -out NEW; {_FROM_JSON}"
+        hint = f"convert it: openssl pkey -in FILE -out NEW; {_TIDY}"
         yield Fault("tls-not-pem", "no private key that can be read", "a key as PEM text", hint)
         return
     form = serialization.Encoding.DER, serialization.PublicFormat.SubjectPublicKeyInfo

@@ -16,7 +16,7 @@ SAVED: dict[str, Callable[[str], bytes]] = {
     "Notepad": lambda text: text.replace("\n", "\r\n").replace("-----BEGIN", "\ufeff-----BEGIN").encode(),
     "PowerShell": lambda text: text.replace("\n", "\r\n").encode("utf-16"),
     "export": lambda text: text.replace("-----BEGIN", "Bag Attributes\n\tfriendlyName: Zürich|1\n-----BEGIN").encode(),
-    "indented": lambda text: "".join(f"    {line} \n\n" for line in text.splitlines()).encode(),
+    "indented": lambda text: "".join(f"    {line} \n" for line in text.splitlines()).encode(),
     "no final newlines": lambda text: re.sub(r"(END [A-Z ]+-----)\n", r"\1", text).encode(),
     "one line": lambda text: text.replace("\n", " ").encode(),
 }

@@ -190,13 +190,14 @@ def test_a_ca_that_is_cut_short_is_not_left_out_in_silence(tmp_path: Path) -> No
 
 
 @pytest.mark.parametrize("which", [0, 1], ids=["certificate", "key"])
-def test_the_hint_converts_a_file_that_was_copied_from_json(tmp_path: Path, which: int) -> None:
+@pytest.mark.parametrize("newline", ["\\n", "\n\n"], ids=["JSON", "empty lines"])
+def test_the_hint_converts_a_file_that_was_pasted(tmp_path: Path, which: int, newline: str) -> None:
     file = Authority(tmp_path).leaf("h1", lab().hosts[0].address)[which]
     text = file.read_text()
-    file.write_text(text.replace("\n", "\\n"))
+    file.write_text(text.replace("\n", newline))
     with pytest.raises(SpecError) as caught:
         certificates_of(one_host(tmp_path))
-    command = caught.value.problems[0].hint.partition("from JSON: ")[2].replace("FILE", file.name)
+    command = caught.value.problems[0].hint.partition("of JSON: ")[2].replace("FILE", file.name)
     subprocess.run(["sh", "-c", command], cwd=tmp_path, check=True, timeout=30)
     assert (tmp_path / "NEW").read_text() == text
 
