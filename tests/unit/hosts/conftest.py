@@ -1,5 +1,6 @@
 from __future__ import annotations
 
+import hashlib
 from dataclasses import replace
 from pathlib import Path
 
@@ -28,6 +29,13 @@ def blueprint(environment: Environment) -> Blueprint:
     return environment.blueprints.of(environment.spec.hosts[0])[ServiceManager.SYSTEMD]
 
 
+def hash_at_start(config: str) -> str:
+    """What the guard notes when it starts a server with this configuration."""
+    logins = ("requirepass ", "masteruser ", "masterauth ", "user ", "protected-mode ")
+    lines = (line for line in config.splitlines(keepends=True) if not line.startswith(logins))
+    return hashlib.sha256("".join(lines).encode()).hexdigest()
+
+
 def seen(name: str, **changed: object) -> HostState:
     """A captured look, with fields replaced."""
     text = (DATA / f"{name}.txt").read_text(encoding="utf-8")
@@ -43,8 +51,6 @@ def bare() -> HostState:
 @pytest.fixture
 def running(blueprint: Blueprint) -> HostState:
     """The same host after a deploy, with the files as they would be rendered today."""
-    import hashlib
-
     state = seen("running-debian-12")
     sums = {f.path: hashlib.sha256(f.content.encode()).hexdigest() for f in blueprint.files}
     paths = tuple((p, replace(s, sha256=sums[p]) if p in sums else s) for p, s in state.paths)
@@ -52,7 +58,8 @@ def running(blueprint: Blueprint) -> HostState:
     newer_files = sums.keys() - dict(paths).keys()  # than the capture; they have the owner and mode of the unit
     paths += tuple((path, replace(unit, sha256=sums[path])) for path in sorted(newer_files))
     instance = blueprint.instances[0]
-    return replace(state, paths=paths, started=((instance.name, sums[instance.config]),))
+    config = next(f.content for f in blueprint.files if f.path == instance.config)
+    return replace(state, paths=paths, started=((instance.name, hash_at_start(config)),))
 
 
 @pytest.fixture

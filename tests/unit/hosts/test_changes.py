@@ -6,6 +6,7 @@ import re
 from dataclasses import replace
 
 import pytest
+from tests.unit.hosts.conftest import hash_at_start
 
 from shardwright.platforms.hosts.blueprint.model import Blueprint, File, Mount
 from shardwright.platforms.hosts.changes.actions import InstallPackages, StartInstances
@@ -15,7 +16,6 @@ from shardwright.platforms.hosts.state.running_instances import has_left
 from shardwright.server.appendonly import with_appendonly
 
 CONFIG = "/etc/shardwright/captured/6379.conf"
-LOGINS = (["requirepass"], ["masterauth"], ["user"], ["protected-mode"])
 UNIT = "shardwright-captured@6379.service"
 
 
@@ -77,22 +77,17 @@ def test_a_server_that_runs_with_another_file_is_named(blueprint: Blueprint, run
 
 
 def test_a_server_that_was_only_switched_to_aof_needs_no_restart(blueprint: Blueprint, running: HostState) -> None:
-    import hashlib
-
     content = next(f.content for f in blueprint.files if f.path == CONFIG)
-    off = hashlib.sha256(with_appendonly(content, "no").encode()).hexdigest()
+    off = hash_at_start(with_appendonly(content, "no"))
     assert changes(blueprint, replace(running, started=(("h1:6379", off),))).restart_needed == ()
 
 
 def test_a_server_whose_password_was_changed_live_needs_no_restart(blueprint: Blueprint, running: HostState) -> None:
-    import hashlib
-
     content = next(f.content for f in blueprint.files if f.path == CONFIG)
     before = re.sub(r"^(requirepass|masterauth) .*$", r"\1 another", content, flags=re.MULTILINE)
     before = before.replace("masterauth another\n", "masterauth another\nuser default on #00 ~* &* +@all\n")
     assert before.count("another") == 2
-    bare = "".join(x for x in before.splitlines(keepends=True) if x.split()[:1] not in LOGINS)
-    sums = [hashlib.sha256(text.encode()).hexdigest() for text in (bare, bare.replace("port 6379", "port 6380"))]
+    sums = [hash_at_start(text) for text in (before, before.replace("port 6379", "port 6380"))]
     found = [changes(blueprint, replace(running, started=(("h1:6379", s),))).restart_needed for s in sums]
     assert found == [(), (("h1:6379", (CONFIG,)),)]
 

@@ -475,11 +475,9 @@ def _accepted_hashes(content: str) -> tuple[str, ...]:
     """Hashes of the configurations with which a running server needs no restart.
 
     Changes of `appendonly` and of passwords need none, because a deploy makes them on the running server. So there is a
-    hash for both values of `appendonly`, without passwords. Guards of earlier deploys included the passwords, so there
-    are hashes with them, too.
+    hash for both values of `appendonly`, without passwords.
     """
-    bare = _LOGINS.sub("", content)
-    texts = [with_appendonly(text, value) for text in (bare, content) for value in ("yes", "no")]
+    texts = [with_appendonly(_LOGINS.sub("", content), value) for value in ("yes", "no")]
     return tuple(sha256_of(text) for text in (*texts, *(text.replace(f"{SWITCHING}\n", "") for text in texts)))
 
 
