@@ -6,7 +6,7 @@ from collections.abc import Collection, Iterable, Mapping
 from dataclasses import dataclass, field, replace
 
 from shardwright.errors import ShardwrightError
-from shardwright.members.replaced.changed_defaults import fewer_snapshots
+from shardwright.members.replaced.changed_defaults import ended_defaults
 from shardwright.members.replaced.control.read_live_servers import read_live_servers
 from shardwright.members.replaced.live_servers import Effects, LiveServer, effects_of
 from shardwright.members.replaced.replaced_rights import replaced_rights
@@ -57,5 +57,5 @@ class ReplacedValues:
             seats = [seat for seat in (*topology.nodes, *topology.spares) if seat not in context.down]
             self._servers = read_live_servers(seats, context.rotation, self.read_files(topology, platform))
         settings = replaced_settings(topology, self._servers, effects)
-        settings += fewer_snapshots(topology, self._servers, effects)
+        settings += ended_defaults(topology, self._servers, effects)
         return [*settings, *replaced_rights(context.security, self._servers, effects)]

@@ -10,8 +10,6 @@ LATENCY_MONITOR = "latency-monitor-threshold"
 STALL_MILLISECONDS = 100
 """The server keeps the last 160 stalls of each kind that take this long. Nothing else shows a stall afterwards."""
 FILE_DEFAULTS = (*SIZED_DEFAULTS, LATENCY_MONITOR)
-FEWER_SNAPSHOTS = ("3600 1 300 100 60 10000", "3600 1")
-"""The default of `save` up to 0.5.0, and today's. Servers with the former stay healthy until the next deploy."""
 
 
 def file_defaults(spec: ClusterSpec) -> Settings:

@@ -33,7 +33,7 @@ from shardwright.model.takeover import OldFiles
 from shardwright.model.wording import count, listed
 from shardwright.ports import Supervisor
 from shardwright.server.file_defaults import FILE_DEFAULTS
-from shardwright.spec.model import HOURLY_SAVE
+from shardwright.server.former_defaults import FORMER_DEFAULTS
 
 REASON = "you asked for it"
 _PASSING = ("nodes-silent", "sentinels-unsettled")
@@ -115,10 +115,10 @@ def _plan(session: Session, context: RunContext) -> _Planned:
     seen = session.mode.preview_plan(context)
     repairs = undo_steps(session.mode.servers, context.transport, sharded=session.environment.spec.mode.sharded)
     steps = [*seen.made.steps]
-    persistence = session.environment.spec.persistence
-    if persistence.aof and persistence.save == HOURLY_SAVE:
-        # Servers may have the save points of an earlier release. The user has edited nothing, so the restart sets them.
-        steps = [step for step in steps if not (isinstance(step, Configure) and step.setting == "save")]
+    if session.environment.spec.persistence.aof:
+        # Servers may have a former default. The user has edited nothing, so the restart sets today's.
+        defaults = {(name, value) for name, _, value in FORMER_DEFAULTS}
+        steps = [step for step in steps if not (isinstance(step, Configure) and step.pair in defaults)]
     if others := [step for step in steps if step not in repairs and not _belongs_to_restart(step)]:
         more = count(len(others), "other step")
         text = f"the servers differ from cluster.yml, so a restart would take {more}, such as: {others[0]}"

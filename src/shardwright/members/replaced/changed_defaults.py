@@ -6,7 +6,7 @@ It compares what is deployed with what this version would deploy, so a new defau
 from __future__ import annotations
 
 import json
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
 
 from shardwright.engines import owner, same_value
 from shardwright.members.replaced.live_servers import Effects, LiveServer
@@ -18,7 +18,7 @@ from shardwright.model.seat import Seat
 from shardwright.model.servers import Servers, defaults_on, settings_on
 from shardwright.model.wording import listed
 from shardwright.server.deployed_file import DeployedFile
-from shardwright.server.file_defaults import FEWER_SNAPSHOTS
+from shardwright.server.former_defaults import FORMER_DEFAULTS
 from shardwright.server.running_settings import table_of
 from shardwright.spec.model import HOURLY_SAVE, ClusterSpec, Security
 
@@ -44,13 +44,13 @@ def changed_settings(
     return [*findings.values()]
 
 
-def fewer_snapshots(topology: Servers, servers: Mapping[Seat, LiveServer], effects: Effects) -> list[Finding]:
-    """The warning for `save`, for a run that reads no guard. Its former default tells the upgrade."""
-    for seat, server in servers.items():
-        change = (server.settings.get("save"), settings_on(topology, seat.host).get("save"))
-        if (seat, "save") in effects.settings and change == FEWER_SNAPSHOTS:
-            return [_setting_finding("save", *FEWER_SNAPSHOTS)]
-    return []
+def ended_defaults(topology: Servers, servers: Mapping[Seat, LiveServer], effects: Effects) -> Iterator[Finding]:
+    """One warning for each former default that a plan ends. So a run that reads no guard tells the upgrade, too."""
+    for name, former, wanted in FORMER_DEFAULTS:
+        seats = (seat for seat in servers if (seat, name) in effects.settings)
+        values = ((servers[seat].settings.get(name), settings_on(topology, seat.host).get(name)) for seat in seats)
+        if (former, wanted) in values:
+            yield _setting_finding(name, former, wanted)
 
 
 def changed_rights(security: Security, servers: Mapping[Seat, LiveServer]) -> list[Finding]:
@@ -88,6 +88,6 @@ def _is_same(name: str, deployed: str, wanted: str, server: LiveServer | None) -
 
 def _setting_finding(name: str, deployed: str, wanted: str) -> Finding:
     message = f"{name} changes from {json.dumps(deployed)} to {json.dumps(wanted)}, the default of this version"
-    if (deployed, wanted) == FEWER_SNAPSHOTS:
-        message += "; beside the append-only file, dump.rdb can now be an hour old"
+    if former := FORMER_DEFAULTS.get((name, deployed, wanted)):
+        message += f"; {former.change}"
     return Finding(CODE, Severity.WARNING, name, message, keeping_hint(name, deployed))

@@ -20,7 +20,7 @@ from shardwright.model.seat import Seat
 from shardwright.model.server_modules import ModuleState
 from shardwright.model.servers import settings_on
 from shardwright.model.wording import count, listed
-from shardwright.server.file_defaults import FEWER_SNAPSHOTS
+from shardwright.server.former_defaults import FORMER_DEFAULTS
 from shardwright.server.limits import MAXCLIENTS, disk_hint
 from shardwright.server.modules import missing_modules, module_differences
 from shardwright.server.settings_diff import differing_settings, is_live
@@ -172,8 +172,8 @@ def _settings(wanted: Wanted, seat: Seat, server: ObservedServer) -> Iterator[Fi
         elif name == FENCE.name and found.isdigit() and int(found) >= FENCED:
             message = f"{subject} runs with {name} {found}: the cut-over of an import has fenced it"
             yield Finding("setting-differs", Severity.ERROR, subject, message, FENCE_HINT)
-        elif name == "save" and (found, value) == FEWER_SNAPSHOTS and server.aof_enabled:
-            message = f"{subject} takes more snapshots than wanted: it runs with save {found}, wanted {value}"
+        elif server.aof_enabled and (former := FORMER_DEFAULTS.get((name, found, value))):
+            message = f"{subject} {former.effect}: it runs with {name} {found}, wanted {value}"
             yield Finding("setting-differs", Severity.WARNING, subject, message, "run the deploy: it sets it live")
         elif seat in wanted.left_out:
             message = f"{subject} runs with {name} {found}, wanted {value}; its host is left out of this run"
