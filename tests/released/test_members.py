@@ -18,7 +18,7 @@ from shardwright.app.environment import read
 from shardwright.app.imports.kept_keys import REPLACED
 from shardwright.app.kubernetes.member_identity import with_member_identity
 from shardwright.backups import manifest
-from shardwright.platforms.guard_header import newer_guard
+from shardwright.platforms.guard_header import GuardHeader, newer_guard
 from shardwright.platforms.hosts.control.member_logins import read_member_logins
 from shardwright.platforms.hosts.state.host_questions import look_script
 from shardwright.platforms.hosts.state.parse import parse
@@ -51,7 +51,7 @@ def user_of_replicas(project):
 
 
 def test_the_version_of_a_guard(project):
-    guard = only(project, "notes/guard").read_text()
+    guard = GuardHeader.of(only(project, "notes/guard").read_text())
     assert newer_guard(guard, "# version: 0.5.9\n").version == project.version
     blueprint = specs.blueprint_of(specs.local())
     (today,) = (file.content for file in blueprint.files if file.path == blueprint.guard)

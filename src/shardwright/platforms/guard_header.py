@@ -7,7 +7,6 @@ A guard of a later shardwright stays, since ours may not know its marks. We can'
 from __future__ import annotations
 
 import re
-from collections.abc import Mapping
 from dataclasses import dataclass
 
 from shardwright.errors import PlanError
@@ -15,6 +14,28 @@ from shardwright.errors import PlanError
 NEWER = "guard-newer"
 _VERSION = re.compile(r"^# version: (\d+(?:\.\d+)*)", re.MULTILINE)
 _VALUE = re.compile(r"^([a-z_]+)=(.*?)(?: # .*)?$", re.MULTILINE)
+_WITHOUT_VERSION_LINE = {
+    "hidden": "",  # since 0.7.0. To go back from a later release, users delete the line
+    "zones": "0.5.0",
+    "cluster": "0.4.0 or earlier",
+}
+"""The first of these values that such a guard has tells its version."""
+
+
+@dataclass(frozen=True, slots=True)
+class GuardHeader:
+    """`version` is the shardwright that has written the guard; empty if there is no guard, or if that is unknown."""
+
+    version: str = ""
+    values: tuple[tuple[str, str], ...] = ()
+
+    @classmethod
+    def of(cls, guard: str) -> GuardHeader:
+        """Read the guard of any release, or its head. A head ends with the version line."""
+        if line := _VERSION.search(guard):
+            return cls(line[1], tuple(_VALUE.findall(guard[: line.start()])))
+        names = dict(_VALUE.findall(guard))
+        return cls(next((version for name, version in _WITHOUT_VERSION_LINE.items() if name in names), ""))
 
 
 @dataclass(frozen=True, slots=True)
@@ -41,25 +62,14 @@ class NewerGuard:
         return f"the guard is from shardwright {self.version}, which is newer than this {self.our_version}"
 
 
-def newer_guard(deployed: str, ours: str) -> NewerGuard | None:
-    """Compare two guards, or their heads. A head ends with the version line, which 0.5.0 and earlier lack."""
-    their_line, our_line = _VERSION.search(deployed), _VERSION.search(ours)
-    if their_line is None or our_line is None or not is_before(our_line[1], their_line[1]):
+def newer_guard(theirs: GuardHeader, our_guard: str) -> NewerGuard | None:
+    """How a deployed guard differs from ours; None unless it is newer."""
+    ours = GuardHeader.of(our_guard)
+    if not ours.version or not is_before(ours.version, theirs.version):
         return None
-    theirs = _values_before(their_line)
-    outdated = [name for name, value in _values_before(our_line).items() if theirs.get(name, value) != value]
-    return NewerGuard(their_line[1], our_line[1], tuple(outdated))
-
-
-def version_of(guard: str) -> str:
-    """The shardwright that has written this guard, or its head; empty if there is none, or if that is unknown."""
-    if line := _VERSION.search(guard):
-        return line[1]
-    names = dict(_VALUE.findall(guard))
-    # Guards have `hidden` since 0.7.0. To go back from a later release, users delete the version line.
-    if not names or "hidden" in names:
-        return ""
-    return "0.5.0" if "zones" in names else "0.4.0 or earlier"
+    values = dict(theirs.values)
+    outdated = [name for name, value in ours.values if values.get(name, value) != value]
+    return NewerGuard(theirs.version, ours.version, tuple(outdated))
 
 
 def numbers_of(version: str) -> list[int]:
@@ -70,7 +80,3 @@ def numbers_of(version: str) -> list[int]:
 def is_before(version: str, other: str) -> bool:
     """Whether `version` is the older one."""
     return numbers_of(version) < numbers_of(other)
-
-
-def _values_before(line: re.Match[str]) -> Mapping[str, str]:
-    return dict(_VALUE.findall(line.string[: line.start()]))

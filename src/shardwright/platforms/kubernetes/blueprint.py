@@ -12,7 +12,7 @@ from textwrap import dedent, indent
 
 from shardwright.model.certificates import Certificates
 from shardwright.model.process import Process
-from shardwright.platforms.guard_header import NewerGuard, newer_guard
+from shardwright.platforms.guard_header import GuardHeader, NewerGuard, newer_guard
 from shardwright.platforms.kubernetes.manifests import Manifest, manifests, public_configuration
 from shardwright.platforms.kubernetes.namespace_policies import NamespacePolicies, fitted_policies
 from shardwright.platforms.kubernetes.ownership import SHARD
@@ -161,7 +161,7 @@ def _with_newer_guard(objects: tuple[Manifest, ...], deployed: str) -> tuple[tup
     """The objects with the `deployed` guard if it is that of a later shardwright, and how the two guards differ."""
     config_map = next(one for one in objects if one.kind == "ConfigMap")
     other_fields, key, ours = config_map.text.rpartition(f"\n  {GUARD}: |\n")  # it is the last field
-    newer = newer_guard(deployed, dedent(ours))
+    newer = newer_guard(GuardHeader.of(deployed), dedent(ours))
     if newer is None or newer.outdated:
         return objects, newer
     kept = replace(config_map, text=other_fields + key + indent(deployed, "    "))

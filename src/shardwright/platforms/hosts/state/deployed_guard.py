@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from shardwright.platforms.guard_header import NewerGuard, newer_guard, version_of
+from shardwright.platforms.guard_header import NewerGuard, newer_guard
 from shardwright.platforms.hosts.blueprint.model import Blueprint, File
 from shardwright.platforms.hosts.state.model import HostState
 from shardwright.platforms.hosts.state.running_instances import sha256_of
@@ -15,7 +15,7 @@ def newer_guard_on(blueprint: Blueprint, state: HostState) -> NewerGuard | None:
 
 def deployed_version(blueprint: Blueprint, state: HostState) -> str:
     """The shardwright that has written the host's guard; empty if there is none, or if it stays because it is newer."""
-    return "" if newer_guard_on(blueprint, state) else version_of(state.guard_header)
+    return "" if newer_guard_on(blueprint, state) else state.guard_header.version
 
 
 def has_current_guard(blueprint: Blueprint, state: HostState) -> bool:

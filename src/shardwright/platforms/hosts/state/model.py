@@ -11,6 +11,7 @@ from dataclasses import dataclass, field
 from shardwright.engines import Version, identify_binary
 from shardwright.errors import ObservationError, SpecError
 from shardwright.model.signing_keys import SigningKeys
+from shardwright.platforms.guard_header import GuardHeader
 from shardwright.platforms.hosts.firewall.state import FirewallState
 from shardwright.spec.model import ServiceManager
 
@@ -341,7 +342,7 @@ class HostState:
         alone: the servers that last started with ``mode: standalone``, and have not become replicas since.
         saved_primaries: by Sentinel, the address of the primary in its saved state.
         announce: the host's `announce` at the last deploy; empty if it was not behind NAT.
-        guard_header: the values and the version line of the guard. Up to 0.5.0, guards have only values.
+        guard_header: the version and the values of its guard.
         dns_names: the DNS names of all hosts, each with the address that it had at the last deploy to this host.
         stale: mount points with a stale NFS file handle, and instances whose data or working directory has one.
         restoring: instances that keep clients out, because a backup is being restored into them.
@@ -446,7 +447,7 @@ class HostState:
     saved_primaries: tuple[tuple[str, str], ...] = ()
     announce: str = ""
     dns_names: tuple[tuple[str, str], ...] = ()
-    guard_header: str = ""
+    guard_header: GuardHeader = field(default_factory=GuardHeader)
     stale: tuple[str, ...] = ()
     restoring: tuple[str, ...] = ()
     trust: tuple[str, str] = ("", "")

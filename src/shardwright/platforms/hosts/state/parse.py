@@ -13,6 +13,7 @@ from dataclasses import replace
 from ipaddress import IPv6Address, ip_address
 
 from shardwright.model.endpoint import host_port
+from shardwright.platforms.guard_header import GuardHeader
 from shardwright.platforms.hosts.firewall.state import Peer, parse_firewall
 from shardwright.platforms.hosts.state.model import (
     DataState,
@@ -155,7 +156,7 @@ class _Reader:
             saved_primaries=tuple((r[0], host_port(r[1], _number(r[2]))) for r in self.all("saved-primary")),
             announce=self.one("outside")[0].strip("'"),
             dns_names=tuple((r[0], r[1]) for r in self.all("resolved")),
-            guard_header="\n".join(r[0] for r in self.all("guard-header")),
+            guard_header=GuardHeader.of("\n".join(r[0] for r in self.all("guard-header"))),
             stale=tuple(r[0] for r in self.all("stale")),
             restoring=tuple(r[0] for r in self.all("restoring")),
             adopted=tuple(sorted({_number(r[0]) for r in self.all("adopted")} - {0})),

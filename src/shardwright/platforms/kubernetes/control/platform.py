@@ -19,7 +19,7 @@ from shardwright.model.process import Needs, Process
 from shardwright.model.progress import Progress, no_progress
 from shardwright.model.report import Finding, Report
 from shardwright.model.seat import Seat
-from shardwright.platforms.guard_header import NEWER, version_of
+from shardwright.platforms.guard_header import NEWER, GuardHeader
 from shardwright.platforms.kubernetes.blueprint import GUARD, Blueprint, blueprint_of
 from shardwright.platforms.kubernetes.control.client.api import Api
 from shardwright.platforms.kubernetes.control.client.port_forward import PodStreams
@@ -270,7 +270,7 @@ class KubernetesPlatform:
             files = self.deploy.rollout.snapshot.files
         else:
             return {}
-        version = version_of(files.get(GUARD, ""))
+        version = GuardHeader.of(files.get(GUARD, "")).version
         return {"the pods": version} if version else {}
 
     def keeps_files_aside(self) -> bool:
