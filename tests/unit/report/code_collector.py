@@ -18,7 +18,15 @@ from pathlib import Path
 CODE = re.compile(r"[a-z0-9]+(-[a-z0-9]+)+")
 WORD = re.compile(r"[a-z0-9]+(-[a-z0-9]+)*")
 Function = ast.FunctionDef | ast.AsyncFunctionDef
-_ERRORS = {"ShardwrightError", "ObservationError", "PlanError", "ApplyError", "ConsentError", "PydanticCustomError"}
+_ERRORS = {
+    "ShardwrightError",
+    "ObservationError",
+    "PlanError",
+    "ApplyError",
+    "ConsentError",
+    "PydanticCustomError",
+    "_Unusable",
+}
 
 
 def collect(package: Path) -> dict[str, set[str]]:
