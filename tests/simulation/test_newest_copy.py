@@ -122,7 +122,9 @@ def session_of(day: BadDay, command: Command, **options):
     )
     return SimpleNamespace(
         **dict.fromkeys(("find_servers", "findings", "take_lock", "require_lock"), tuple),
-        environment=SimpleNamespace(spec=spec, mode=day, servers=SimpleNamespace(nodes=(), spares=())),
+        environment=SimpleNamespace(
+            spec=spec, mode=day, servers=SimpleNamespace(nodes=(), spares=()), has_bus_between_hosts=False
+        ),
         request=Request(command, **options),
         platform=SimpleNamespace(unreached_data=lambda: None, left_out=()),
         down=frozenset(),
