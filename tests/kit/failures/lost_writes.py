@@ -24,7 +24,15 @@ def unlink(replica: redis.Redis) -> str:
 
 def await_watcher(data: Path) -> None:
     """Wait until the guard has looked during the cut. After a shorter cut, earlier writes may count as lost, too."""
-    wait_for((data / ".shardwright-cut-off/alone").exists, "the guard misses the replica")
+    mark, began = data / ".shardwright-cut-off/alone", time.time()
+
+    # The mark may be left from the replica's first sync. Each look renews it.
+    def is_renewed() -> bool:
+        with suppress(FileNotFoundError):
+            return mark.stat().st_mtime > began
+        return False
+
+    wait_for(is_renewed, "the guard misses the replica")
 
 
 def await_demotion(primary: redis.Redis) -> None:
