@@ -62,8 +62,8 @@ def test_one_server_gets_a_replica_and_a_small_host_and_survives_the_loss_of_its
         done = made.play(timeout=700)
     assert done.code == 0, done
     assert (told.failed, told.misread) == ([], [])
-    again = made.run()
-    assert (is_proved(again), again.changed_nothing) == (True, True), again
+    again = made.run("cluster", "--data", "restart=false")  # the first server has started without a watcher
+    assert (is_proved(again), again.changed_nothing, "[roll-put-off]" in repr(again)) == (True, True, True), again
     assert "any one host of 3 may be lost" in (tmp_path / "reports/latest.json").read_text()
     units = small.exec(["systemctl", "list-units", "--plain", "--no-legend", "shardwright-*"]).stdout
     assert [line.split()[0] for line in units.splitlines()] == ["shardwright-trial-sentinel@26379.service"]
