@@ -83,7 +83,7 @@ def test_each_engine_from_bare_hosts(lab: Lab, tmp_path: Path, name: str) -> Non
     assert second.proved, second
     assert second.changed_nothing, second
     calls = [sudo_calls(host) - was for host, was in zip(cluster.hosts, before, strict=True)]
-    assert max(calls) <= 6, calls
+    assert max(calls) <= (6 if name == "bundled" else 8), calls  # a host with packages is asked for security updates
 
     if more == "transport: ssh":
         logins = ssh_logins(cluster.hosts[0])
