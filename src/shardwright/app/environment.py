@@ -38,6 +38,7 @@ from shardwright.ports import Addresses
 from shardwright.spec import load as spec_file
 from shardwright.spec import model as spec_model
 from shardwright.spec.inventory import Inventory
+from shardwright.spec.local_files.vaulted_files import Decrypt, without_vault
 from shardwright.spec.model import ClusterSpec, KubernetesSpec
 from shardwright.spec.text import mappings
 from shardwright.spec.text.spec_text import spec_text
@@ -94,7 +95,7 @@ class Environment:
     the sidecars one if the deployment has none yet. If they got it, `unread_hosts` may have had another one.
 
     If Ansible has read the spec, a command line finds it with `ansible_options`. `new_connections` then takes the place
-    of our own ssh connections.
+    of our own ssh connections, and `decrypt` opens the files of its vault.
     """
 
     path: Path
@@ -114,6 +115,7 @@ class Environment:
     unread_hosts: tuple[str, ...] = ()
     ansible_options: tuple[str, ...] = ()
     new_connections: Callable[[], AbstractContextManager[Connections]] | None = field(default=None, compare=False)
+    decrypt: Decrypt = field(default=without_vault, repr=False, compare=False)
 
     def with_passwords(self) -> Environment:
         """Itself; or, if it was read without passwords, the result of reading its source with them.

@@ -2,8 +2,12 @@
 
 import json
 import re
+import subprocess
 
 import pytest
+from tests.kit.imports.importing import old_server
+from tests.kit.loopback.servers import bundled_binary
+from tests.kit.ports import block
 from tests.kit.projects.ansible_project import Project, role
 from tests.kit.projects.ansible_runs import BIN
 from tests.kit.projects.certificates import Authority, served_certificate
@@ -156,3 +160,63 @@ def test_the_role_verify_fails_if_a_server_is_down(local):
     done = project.play({"tasks": [role("verify")]})
     assert done.hosts_with("failed") == ["h1"], done
     assert local.servers() == []
+
+
+def output_of(*words):
+    return subprocess.run(words, capture_output=True, text=True, timeout=60, check=True).stdout
+
+
+@long
+def test_the_keys_of_backups_are_files_of_the_vault(local, tmp_path):
+    project, identity, signing = Project(local, BIN), tmp_path / "identity", tmp_path / "signing"
+    output_of("age-keygen", "-o", identity)
+    output_of("ssh-keygen", "-t", "ed25519", "-N", "", "-f", signing)
+    (local.directory / "recipients").write_text(output_of("age-keygen", "-y", identity))
+    (local.directory / "signers").write_text(f"backup {signing.with_suffix('.pub').read_text()}")
+    encrypt(project, {"identity": identity.read_text(), "signing": signing.read_text()})
+    assert (done := play(project, DEPLOY)).code == 0, done
+    project.server().set("key", "value")
+    to_backups = {
+        "shardwright_to": "backups",
+        "shardwright_recipients": "recipients",
+        "shardwright_signing_key": "signing",
+    }
+    assert (done := play(project, {"tasks": [role("backup", vars=to_backups)]})).code == 0, done
+    (folder,) = (manifest.parent for manifest in local.directory.glob("backups/*/manifest.json"))
+    keys = ("--identity", "identity", "--signers", "signers")
+
+    done = project.run("shardwright", "backup", "check", str(folder), *keys)
+    assert "identity is encrypted with ansible-vault, and this run can't decrypt it" in done.err, done
+    done = project.run("shardwright", "backup", "check", str(folder), *keys, "--inventory", "hosts.yml", *VAULT)
+    assert "good: 1 shard, 1 key" in done.out, done
+
+    project.server().delete("key")
+    from_backups = {"shardwright_from_backup": "backups", "shardwright_identity": "identity", "shardwright_keys": "k*"}
+    assert (done := play(project, {"tasks": [role("restore", vars=from_backups)]})).code == 0, done
+    assert project.server().get("key") == "value"
+    assert plain_keys(project) == []
+    assert [path for path in local.directory.rglob("*") if path.is_file() and b"AGE-SECRET" in path.read_bytes()] == []
+
+
+@long
+def test_the_key_and_the_password_for_the_source_of_an_import_are_files_of_the_vault(local, tmp_path, authority):
+    project = Project(local, BIN)
+    (cert, key), (client_cert, client_key) = (
+        authority.leaf("server", "127.0.0.1"),
+        authority.leaf("client", "127.0.0.1"),
+    )
+    files = {"ca": authority.cert.read_text(), "cert": client_cert.read_text(), "key": client_key.read_text()}
+    files["password_file"] = "of the source\n"
+    encrypt(project, files)
+    tls = {"tls-cert-file": str(cert), "tls-key-file": str(key), "tls-ca-cert-file": str(authority.cert)}
+    with block(1) as (port,), old_server(tmp_path / "old", bundled_binary(), **tls) as source:
+        source.execute_command("CONFIG", "SET", "tls-port", port)
+        source.execute_command("SET", "key", "value")
+        source.execute_command("ACL", "SETUSER", "mover", "on", ">of the source", "~*", "+@all")
+        options = {f"shardwright_source_{name}": name for name in files}
+        options |= {"shardwright_sources": [f"rediss://mover@127.0.0.1:{port}"], "shardwright_writers_stopped": True}
+        done = play(project, {"tasks": [role("deploy"), role("import", vars=options)]})
+    assert done.code == 0, done
+    assert project.server().get("key") == "value"
+    assert "others can read it" not in done.out + done.err
+    assert plain_keys(project) == []

@@ -34,11 +34,18 @@ from shardwright.model.progress import Progress, no_progress, reporting
 from shardwright.model.report import Finding, Severity
 from shardwright.model.run import Command
 from shardwright.model.wording import count
+from shardwright.spec.local_files.vaulted_files import Decrypt, plain_file, without_vault
 
 
 @contextmanager
 def chosen_set(
-    place: Place, owner: Owner, request: Request, progress: Progress, *, defer: bool = False
+    place: Place,
+    owner: Owner,
+    request: Request,
+    progress: Progress,
+    decrypt: Decrypt = without_vault,
+    *,
+    defer: bool = False,
 ) -> Iterator[tuple[SetReader, list[Finding]]]:
     """Provide the set at `place`, or else the one of `candidates` there; and findings about the others.
 
@@ -50,14 +57,13 @@ def chosen_set(
     """
     store = open_store(place)
     name, findings = ("", []) if store.is_set() else _newest(store, place, owner, request)
-    with ExitStack() as downloads:
+    with plain_file(request.identity, decrypt) as identity, ExitStack() as downloads:
         if defer and isinstance(store, HostStore):
             files, distant = downloads.enter_context(store.fetched_without_snapshots(name))
         else:
             files, distant = downloads.enter_context(_fetched(store, place, name, progress)), None
             defer = defer and isinstance(place, Path)
-        keys = request.identity, request.signers
-        source = open_set(place / name, files, *keys, request.allow, defer=defer, distant=distant)
+        source = open_set(place / name, files, identity, request.signers, request.allow, defer=defer, distant=distant)
         yield _fit_for(request, source), findings
 
 

@@ -53,6 +53,7 @@ from shardwright.ports import Clock, Transport
 from shardwright.server.fork_memory import Fork
 from shardwright.server.function_libraries import hashes
 from shardwright.server.replies import product_of, text_of
+from shardwright.spec.local_files.vaulted_files import plain_file
 from shardwright.waiting import Wait
 
 TRIES = 2
@@ -132,10 +133,11 @@ def _save_in(
     directory: Path, session: Session, context: RunContext, sources: Sources, place: Place
 ) -> tuple[Path, BackupSet]:
     request, owner = session.request, owner_of(session.environment, session.platform)
+    signing_key = session.resources.enter_context(plain_file(request.signing_key, session.environment.decrypt))
     name = owner.set_name(run_metadata.now().strftime(TIME_FORMAT))
     resumed = interrupted_set(directory, owner) if request.resume else None
     folder = resumed or create_set(directory, name, shared=bool(request.group))
-    writer = SetWriter(folder, request.recipients, request.signing_key, request.group)
+    writer = SetWriter(folder, request.recipients, signing_key, request.group)
     try:
         writer.check()
         with ExitStack() as held:

@@ -86,7 +86,7 @@ def drill_backup(environment: Environment, place: Place, request: Request, progr
         ShardwrightError: there is no complete backup, or it can't be restored.
     """
     owner, place = owner_without_session(environment), reachable(place, environment)
-    chosen = chosen_set(place, owner, request, progress)
+    chosen = chosen_set(place, owner, request, progress, environment.decrypt)
     with recorded_drill(environment.spec, owner, place) as measured, chosen as (source, passed_over):
         backup = source.backup
         with local_engine(request.server) as program, _throw_away_cluster(program, environment) as made:

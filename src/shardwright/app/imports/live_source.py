@@ -4,10 +4,11 @@ from __future__ import annotations
 
 import os
 from collections.abc import Iterable, Iterator
-from contextlib import closing, contextmanager
+from contextlib import ExitStack, closing, contextmanager
 from dataclasses import replace
 from pathlib import Path
 from shlex import quote
+from typing import Any
 
 from shardwright.app.request import Request
 from shardwright.app.session import Session
@@ -22,6 +23,9 @@ from shardwright.model.option_words import ENVIRONMENT
 from shardwright.model.secret import Secret
 from shardwright.spec.checks.security import MAX_FILE, password_line
 from shardwright.spec.local_files.regular_files import read_regular
+from shardwright.spec.local_files.vaulted_files import plain_file
+
+_FILES = ("source_password_file", "sentinel_password_file", "source_ca", "source_cert", "source_key")
 
 
 @contextmanager
@@ -31,7 +35,16 @@ def open_source(session: Session) -> Iterator[SourceShards]:
     Raises:
         OptionError: ``option-refused``, ``source-url-refused``.
     """
-    request = session.request
+    with ExitStack() as opened:
+        files: dict[str, Any] = {}
+        for name in _FILES:
+            files[name] = opened.enter_context(plain_file(getattr(session.request, name), session.environment.decrypt))
+        access = _access(replace(session.request, **files), session)
+    with closing(access):
+        yield SourceShards(access)
+
+
+def _access(request: Request, session: Session) -> SourceAccess:
     url = read_url(request.sources[0])
     tls = tls_context(request.source_ca, request.source_cert, request.source_key) if url.tls else None
     if (key := request.source_key or request.source_cert) is not None and (mode := key.stat().st_mode & 0o7777) & 0o077:
@@ -41,14 +54,12 @@ def open_source(session: Session) -> Iterator[SourceShards]:
     if request.sentinel_password_file is not None:
         password = _password_in(request.sentinel_password_file)
         sentinel_logins = [Login(password, user) for user in dict.fromkeys((DEFAULT, url.user or DEFAULT))]
-    with closing(SourceAccess(url, login, tls, sentinel_logins)) as access:
-        yield SourceShards(access)
+    return SourceAccess(url, login, tls, sentinel_logins)
 
 
 def lift_command(request: Request, replicas: Iterable[Endpoint] = ()) -> str:
     """Return the command that lifts the fence of a request's source. `replicas` are added to its URL."""
-    files = ("source_password_file", "sentinel_password_file", "source_ca", "source_cert", "source_key")
-    options = [f"--{name.replace('_', '-')} {quote(str(path))}" for name in files if (path := getattr(request, name))]
+    options = [f"--{name.replace('_', '-')} {quote(str(path))}" for name in _FILES if (path := getattr(request, name))]
     given = read_url(request.sources[0])
     addresses = dict.fromkeys((*given.addresses, *((replica.host, replica.port) for replica in replicas)))
     url = quote(str(replace(given, addresses=tuple(addresses))))

@@ -57,7 +57,7 @@ def open_backup(session: Session, *, defer: bool = False) -> SetReader:
     assert place is not None
     place = _readable(session, place)
     owner = owner_of(session.environment, session.platform)
-    chosen = chosen_set(place, owner, session.request, session.progress, defer=defer)
+    chosen = chosen_set(place, owner, session.request, session.progress, session.environment.decrypt, defer=defer)
     source, findings = session.resources.enter_context(chosen)
     for finding in findings:
         session.warn(f"{finding.message} [{finding.code}]")

@@ -214,7 +214,7 @@ def load(
             return None
         return spec_of(host) if spec_of is not None else play.variable(host, "shardwright_spec")
 
-    return with_texts(environment, source, play, own_spec)
+    return with_texts(replace(environment, decrypt=play.decrypt), source, play, own_spec)
 
 
 def is_left_out(play: Play, source: specs.Source) -> bool:

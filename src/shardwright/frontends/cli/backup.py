@@ -195,9 +195,16 @@ def check(
     from shardwright.app.backup.loaded_sets import note_loaded
     from shardwright.backups.retention import lack_of
     from shardwright.model.wording import count
+    from shardwright.spec.local_files.vaulted_files import plain_file, without_vault
 
-    folder = _reachable(folder, environment)
-    with _progress() as progress, named_set(folder, identity, signers, progress) as source:
+    folder, decrypt = _reachable(folder, environment), without_vault
+    if identity is not None and is_for_ansible(environment):
+        decrypt = load_environment(environment, passwords=False).decrypt
+    with (
+        plain_file(identity, decrypt) as key,
+        _progress() as progress,
+        named_set(folder, key, signers, progress) as source,
+    ):
         keys = check_backup(source, progress, server, modules)
     made = source.backup
     if warning := note_loaded(folder, made):
