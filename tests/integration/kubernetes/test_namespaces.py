@@ -73,9 +73,10 @@ def test_sentinels_that_are_restored_without_secrets_take_a_new_password(kuberne
         (tmp_path / "FILE").write_text(NEXT)
         kubernetes.lab.kubectl(*f"{words}{tmp_path}/FILE".split())
         until(release, lambda: "restored-" in release.status()["volumes"], "a proof of the restored volumes", limit=240)
-        with redis.Redis(pods.service(), password=NEXT) as client:
-            assert client.dbsize() == len(KEYS)
-        assert not logs_in(pods.service(), 6379, CANARY)
+        clients = pods.clients(NEXT)
+        assert [client.dbsize() for client in clients] == [len(KEYS)] * 3
+        for client in clients:
+            assert not logs_in(client.get_connection_kwargs()["host"], 6379, CANARY)
 
 
 def test_a_release_is_installed_and_restored_beside_one_of_the_same_name(kubernetes, tool_image, tmp_path_factory):
