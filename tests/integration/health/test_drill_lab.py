@@ -97,13 +97,11 @@ def test_a_drill_that_was_killed_is_told_and_can_be_ended_by_hand(cluster: Deplo
     assert advised("drill-host-left-out", limited.err, "run it again on all hosts")
     assert "Traceback" not in limited.err, limited
     process = cluster.start("drill", *words)
-    assert process.stderr is not None
-    for line in process.stderr:
-        if "shard-1 to accept writes again" in line:
-            break
-    process.kill()
-    process.communicate(timeout=60)
-    assert "shardwright_drill_trial" in left(one)
+    try:
+        wait_for(lambda: "shardwright_drill_trial" in left(one), "the cut of h1", limit=120)
+    finally:
+        process.kill()
+        process.communicate(timeout=60)
     for script in ("cluster", "verify"):
         told = cluster.run(script)
         assert told.code == 4, told
