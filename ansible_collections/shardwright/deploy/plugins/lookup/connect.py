@@ -46,6 +46,8 @@ _raw:
   elements: dict
 """
 
+from typing import Any
+
 from ansible.errors import AnsibleLookupError
 from ansible.plugins.lookup import LookupBase
 from ansible.utils.display import Display
@@ -65,7 +67,7 @@ _OPTIONS = ("spec", "user", "password")
 class LookupModule(LookupBase):
     """`shardwright.frontends.ansible.connect_data.connection`."""
 
-    def run(self, terms, variables=None, **kwargs):
+    def run(self, terms: list[Any], variables: Any = None, **kwargs: Any) -> list[Any]:
         """One connection a term."""
         if MISSING:
             raise AnsibleLookupError(MISSING)
@@ -81,5 +83,5 @@ class LookupModule(LookupBase):
             raise AnsibleLookupError(shown(str(error))) from None
 
 
-def _warn(text):
+def _warn(text: str) -> None:
     Display().warning(shown(text))

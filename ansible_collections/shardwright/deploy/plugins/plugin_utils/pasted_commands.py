@@ -10,8 +10,10 @@ from __future__ import annotations
 import os
 import re
 import shlex
+from collections.abc import Mapping, Sequence
 from itertools import combinations
 from pathlib import Path
+from typing import Any
 
 from ansible import context
 from ansible.cli.adhoc import AdHocCLI
@@ -19,11 +21,12 @@ from ansible.errors import AnsibleError, AnsibleFileNotFound
 from ansible.parsing.splitter import parse_kv
 from ansible.vars.manager import VariableManager
 from ansible_collections.shardwright.deploy.plugins.plugin_utils.command_play import CommandPlay
-from ansible_collections.shardwright.deploy.plugins.plugin_utils.running_play import PlayVariables
+from ansible_collections.shardwright.deploy.plugins.plugin_utils.running_play import PlayVariables, RunningPlay
 
 from shardwright.errors import ShardwrightError
 from shardwright.frontends.ansible import specs
 from shardwright.frontends.ansible.deployments import SPEC
+from shardwright.frontends.ansible.members import PlayCluster
 from shardwright.frontends.ansible_options import EXTRA_VARS, OPTIONS, PLAY_VARIABLES, named_inventories, shown_path
 from shardwright.spec.inventory import VARIABLES, Tool
 
@@ -35,7 +38,7 @@ _KUBECONFIG = os.environ.get("KUBECONFIG")
 """That of the user's shell. A run replaces it with the play's, also for the next items of a loop."""
 
 
-def options_for_commands(cluster, source, written):
+def options_for_commands(cluster: PlayCluster, source: specs.Source, written: Any) -> tuple[str, ...]:
     """The options; empty if the spec's file is all that a command needs.
 
     Args:
@@ -66,19 +69,19 @@ def options_for_commands(cluster, source, written):
     return (*words, *_passwords_and_login(play, leader))
 
 
-def _has_own_kubeconfig(cluster):
+def _has_own_kubeconfig(cluster: PlayCluster) -> bool:
     """Whether the play's `environment` chooses the Kubernetes cluster. No option of a command can repeat that."""
     pods, kubeconfig = cluster.environment.spec.kubernetes, cluster.play.environment.get("KUBECONFIG")
     return bool(pods and not pods.kubeconfig and kubeconfig and kubeconfig != _KUBECONFIG)
 
 
-def _secrets(play, host, source):
+def _secrets(play: RunningPlay, host: str, source: specs.Source) -> dict[str, Any]:
     """The variables of the host that have passwords of the spec, with their values."""
     names = [variable for name in specs.secret_names(source) for variable in (name, name.lower())]
     return {name: value for name in names if (value := play.variable(host, name)) is not None}
 
 
-def _playbook_directory(play):
+def _playbook_directory(play: RunningPlay) -> list[str]:
     directory = Path(play._loader.get_basedir()).resolve()
     has_variables_here = os.path.isdir("group_vars") or os.path.isdir("host_vars")
     if directory == Path.cwd() or (directory == _OWN_PLAYBOOKS and not has_variables_here):
@@ -86,7 +89,9 @@ def _playbook_directory(play):
     return ["--playbook-dir", shown_path(str(directory))]
 
 
-def _extra_variables(cluster, host, source, written, secrets):
+def _extra_variables(
+    cluster: PlayCluster, host: str, source: specs.Source, written: Any, secrets: Mapping[str, Any]
+) -> list[str]:
     """The fewest values of --extra-vars with which a command gets this spec, its hosts and these passwords."""
     play, given = cluster.play, context.CLIARGS.get("extra_vars", ())
     # A value from the command line may be a secret. The hint shows the cluster's name and group anyway.
@@ -113,7 +118,7 @@ def _extra_variables(cluster, host, source, written, secrets):
     return [PLAY_VARIABLES]
 
 
-def _vars_files(play, host):
+def _vars_files(play: RunningPlay, host: str) -> list[str]:
     """The paths of the play's `vars_files`. Of a list inside that list, Ansible takes the first file that exists."""
     source, files = play._task.get_play(), []
     for entry in source.get_vars_files():
@@ -128,7 +133,14 @@ def _vars_files(play, host):
     return files
 
 
-def _gives_the_same(cluster, host, source, secrets, files, values):
+def _gives_the_same(
+    cluster: PlayCluster,
+    host: str,
+    source: specs.Source,
+    secrets: Mapping[str, Any],
+    files: Sequence[str],
+    values: dict[str, str],
+) -> bool:
     """Whether a command with these variables would. One that lacks a password says so itself."""
     play = cluster.play
     inventory = play._manager._inventory
@@ -146,7 +158,7 @@ def _gives_the_same(cluster, host, source, secrets, files, values):
         return False
 
 
-def _is_same_host(play, command, host):
+def _is_same_host(play: RunningPlay, command: CommandPlay, host: str) -> bool:
     """Whether the command would reach the same machine under this name, and give it the same servers."""
     # To the variables of the task's own host, Ansible has added the defaults of its connection.
     in_play = PlayVariables(play._read_variables(host), play._loader) if host == play.host else play
@@ -159,7 +171,7 @@ def _is_same_host(play, command, host):
     return has_port or not play._task.port
 
 
-def _passwords_and_login(play, leader):
+def _passwords_and_login(play: RunningPlay, leader: str | None) -> list[str]:
     """The other options that differ from Ansible's configuration. Without a host of the cluster, keywords don't count."""
     settings = dict(context.CLIARGS)
     if leader:
