@@ -1,7 +1,7 @@
 """Each way in which an edit waits, is refused or fails, against each damage that the reconciler repairs by itself."""
 
 import json
-from base64 import b64encode
+from base64 import b64decode, b64encode
 from itertools import combinations
 from typing import NamedTuple
 
@@ -62,6 +62,7 @@ OBSTACLES = {
     "mistyped-image": Obstacle({"kubernetes": {"image": "valkye:9.1"}}, "image-unusable", ("standalone",)),
     "exporter-without-shell": Obstacle({"exporter": {"image": WITHOUT_SHELL}}, "image-unusable", all_parts=True),
 }
+TO_SENTINELS = ("consent-for-sentinels", "consent-for-two-copies")
 SEEN_IN_OBJECTS = {
     "not-alone",
     "pod-port-changed",
@@ -134,7 +135,7 @@ def rows():
         for mode in obstacle.modes:
             damages = [services, files, stateful_set]
             # A NetworkPolicy comes back as the new file has it: nothing remembers the old one.
-            damages += [policies] if name not in ("consent-for-sentinels", "consent-for-two-copies") else []
+            damages += [policies] if name not in TO_SENTINELS else []
             damages += [whole_shard] if mode == "cluster" else []
             damages += [volume, node] if mode in REPLICATED else []
             damages += [sentinel_objects, sentinel_volume, sentinel_node] if mode == "two-copies" else []
@@ -206,6 +207,9 @@ def pairs():
         # Only a spec with Sentinels can give them a port.
         if "sentinel-port" in (name, other_name) and "mode" in one.edit | other.edit:
             continue
+        # The consent that leads to the trial also allows the new mode, so this is one obstacle. It has its own test.
+        if other_name == "mistyped-image" and name in TO_SENTINELS:
+            continue
         if (edit := both(one.edit, other.edit)) is not None:
             for mode in (mode for mode in one.modes if mode in other.modes):
                 yield pytest.param(mode, edit, (one, other), id=f"{mode}-{name}+{other_name}")
@@ -231,6 +235,22 @@ def test_two_obstacles_in_one_edit_stop_no_repair(mode, edit, obstacles, tmp_pat
     assert wanted & named
     if wanted <= SEEN_IN_OBJECTS:
         assert wanted <= named
+
+
+@pytest.mark.parametrize("name", TO_SENTINELS)
+def test_a_new_mode_with_a_mistyped_image_adds_only_the_logins_of_the_members(name):
+    deployment = deployed("standalone")
+    before = contents(deployment)
+    node_and_service(deployment)
+    with pytest.raises(ShardwrightError, match="image-unusable"):
+        deployment.reconcile(
+            OBSTACLES[name].edit | OBSTACLES["mistyped-image"].edit, (*UNDATED, "restarts-without-replica")
+        )
+    after = contents(deployment)
+    old, new = (b64decode(one.pop(("Secret", "cache"))["server.conf"]).decode().splitlines() for one in (before, after))
+    assert after == before
+    assert [line for line in new if not line.startswith("user shardwright:member:")] == old
+    assert [*end_faults(deployment)] == []
 
 
 @pytest.mark.parametrize("deleted", [["cache-password"], ["cache-password", "cache.password-history"]])

@@ -251,7 +251,8 @@ def test_one_deploy_gives_pods_their_first_password_as_its_preview_says(mode, pa
     ("mode", "restarts"), [("cluster", 1), ("cluster", 4), ("sentinel", 1), ("sentinel", 3), ("two-copies", 1)]
 )
 def test_a_first_password_that_was_killed_between_restarts_is_finished_by_the_next_run(mode, restarts):
-    deployment = deployed(mode, OPEN)
+    # Pods with a Sentinel have the Secret already, so only their sidecars need a restart.
+    deployment = deployed(mode, OPEN if mode == "cluster" else PROXY | OPEN)
     deployment.is_killed = lambda: sum(write[:2] == ("delete", "Pod") for write in deployment.api.writes) >= restarts
     with pytest.raises(Killed):
         deployment.deploy(FIRST_PASSWORD, allow=RESTARTS)
