@@ -65,6 +65,9 @@ EDITS = {
     "more-pods": Edit({}),
     "more-replicas-less-memory": Edit({}),
     "exporter": Edit(EXPORTER, restarts=True),
+    "client-certificates": Edit(
+        {"tls": {"auth_clients": "yes"}}, restarts=True, first={"tls": {"auth_clients": "optional"}}
+    ),
 }
 WITH_ALL_PARTS = {
     **{name: EDITS[name] for name in ("password", "image", "less-memory", "more-pods")},

@@ -36,6 +36,7 @@ class StartState:
         pulls: whether a restart fetches its image again, by a name that may stand for another version by now.
         lacks_watcher: whether it should have the guard's process that keeps the last writes of a cut-off primary, and
             was started without it. Any restart ends that. False if it is unknown.
+        set_by_restart: settings that hosts change live, but that only a restart changes here.
         file: the configuration that its host has now, without secrets; empty for a pod.
     """
 
@@ -57,6 +58,7 @@ class StartState:
     lower_limit: int = 0
     pulls: bool = False
     lacks_watcher: bool = False
+    set_by_restart: frozenset[str] = frozenset()
     file: str = field(default="", repr=False)
 
 

@@ -179,5 +179,5 @@ def setting_findings(required: Settings, running: Mapping[Seat, Settings]) -> It
         runs = {**OPTIONS, **told}
         names = [name for name in required if name != "tls-cluster" or runs.get("cluster-enabled") == "yes"]
         if wrong := [f"{n} is {runs.get(n)!r}, wanted {required[n]!r}" for n in names if runs.get(n) != required[n]]:
-            hint = f"shardwright deploy {ENVIRONMENT}  corrects it on hosts; on Kubernetes, delete the pod"
+            hint = f"shardwright deploy {ENVIRONMENT}  corrects it. If a pod stays as it is, delete it"
             yield Finding("tls-settings", Severity.ERROR, str(seat), "; ".join(wrong), hint)

@@ -90,7 +90,7 @@ def reasons_by_host(
         # The step that gives a server its first password turns this on. With a password, it has no effect.
         if start.lines.get("protected-mode") == "yes":
             set_live.add("protected-mode")
-        reasons += _lines(view, _without_usual_bus(view, start.lines, told), told, set_live)
+        reasons += _lines(view, _without_usual_bus(view, start.lines, told), told, set_live - start.set_by_restart)
     return tuple(reasons)
 
 

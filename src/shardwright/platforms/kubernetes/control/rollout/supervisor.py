@@ -119,6 +119,7 @@ class PodSupervisor:
                 lower_limit=lower_limit(self.spec, pod) if is_old else 0,
                 pulls=pulls,
                 lacks_watcher=pod.name in unwatched,
+                set_by_restart=frozenset({"tls-auth-clients"}),
                 pod_memory=(pod.memory, pods_of(self.spec).memory_request),
             )
         return found
