@@ -60,7 +60,7 @@ def test_the_manifest_of_a_backup_with_modules(project):
         ("search", 1, f"{PLACE}/search.so"),
         ("tally", 7, f"{PLACE}/tally.so"),
     ]
-    assert (backup.indexes, [shard.counts.keys for shard in backup.shards]) == (2, [len(KEYS) + 1])
+    assert (backup.indexes.count, [shard.counts.keys for shard in backup.shards]) == (2, [len(KEYS) + 1])
 
 
 @pytest.mark.engine

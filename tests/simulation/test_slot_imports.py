@@ -236,6 +236,28 @@ def test_the_plan_imports_only_if_all_servers_are_fit_for_it(cluster):
     assert not imports(TWO, 0, functions={"would be copied": "1"})
 
 
+def test_the_modules_of_redis_are_imported_if_the_source_and_all_receivers_have_the_same(cluster):
+    own = tuple(ModuleState(name, 80_800, f"/{name}.so") for name in ("ReJSON", "bf", "search", "timeseries"))
+    patched = (replace(own[0], version=80_801), *own[1:])
+    state = read_state(EVEN, cluster.transport())
+
+    def imports(modules, seat=None, its_modules=None):
+        views = {
+            one: replace(view, modules=its_modules if one == seat else modules) for one, view in state.views.items()
+        }
+        (step,) = [step for step in plan(SHIFTED, with_views(state, views)).steps if type(step) is MigrateSlots]
+        return step.imported
+
+    assert imports(own)
+    assert imports(own[:1])
+    assert imports(own, OTHER.primary, patched)
+    assert not imports(own, TWO.primary, patched)
+    assert not imports(own, members(cluster, ONE)[1].seat, patched)
+    assert not imports(own, ONE.primary, own[1:])
+    assert not imports((*own, ModuleState("mine", 80_800, "/mine.so")))
+    assert not imports((ModuleState("search", 21_020, "/search.so"),))
+
+
 def test_a_server_that_trims_is_waited_for_and_not_compared_with_its_replica(cluster):
     source, replica = members(cluster, TWO)
     state = changed(cluster, TWO, 0, trimming=True)

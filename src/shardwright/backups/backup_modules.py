@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 
 from shardwright.backups.restore_target import RestoreTarget, unfit
 from shardwright.engines.known_modules import OLD_SEARCH
@@ -10,9 +10,8 @@ from shardwright.errors import PlanError
 from shardwright.model.backup import BackupSet
 from shardwright.model.hazard_kind import HazardKind
 from shardwright.model.plan import Hazard
-from shardwright.model.server_modules import Module
-from shardwright.model.wording import count
-from shardwright.server.modules import removed_modules
+from shardwright.model.server_modules import Module, SearchIndexes
+from shardwright.server.modules import lacked_indexes, removed_modules
 
 
 def unlisted_modules(backup: BackupSet, wanted: Sequence[Module]) -> str:
@@ -23,7 +22,7 @@ def unlisted_modules(backup: BackupSet, wanted: Sequence[Module]) -> str:
 
 def module_obstacle(backup: BackupSet, wanted: Sequence[Module], shards: int) -> str:
     """Say why servers of so many shards can't load the snapshots themselves; empty if no module is in the way."""
-    if shards != len(backup.shards) and backup.indexes:
+    if shards != len(backup.shards) and backup.indexes.count:
         return "search indexes do not move to other shards"
     if shards != len(backup.shards) and _has_old_search(backup):
         return "indexes of RediSearch 1 do not move to other shards"
@@ -43,16 +42,23 @@ def module_refusals(
 
 def index_hazards(backup: BackupSet, targets: Sequence[RestoreTarget]) -> Iterator[Hazard]:
     """Yield a hazard if a copy of the keys breaks search indexes, or leaves them out."""
-    target = min(targets, key=lambda target: target.indexes)
+    target = targets[0]
     if target.sharded and len(backup.shards) == 1 and _has_old_search(backup):
         text = f"{backup.name} was made with RediSearch 1: the keys of each index would be spread over the shards"
         yield Hazard(HazardKind.LOSES_INDEXES, target.name, text)
-    if target.indexes < backup.indexes:
-        text = (
-            f"{backup.name} has {count(backup.indexes, 'search index', 'search indexes')}, and {target.name} has "
-            f"{target.indexes}: keys are copied without indexes, so searches miss them until you create these again"
-        )
-        yield Hazard(HazardKind.LOSES_INDEXES, target.name, text)
+    yield from uncopied_indexes(backup.name, backup.indexes, targets)
+
+
+def uncopied_indexes(source: str, indexes: SearchIndexes, targets: Iterable[RestoreTarget]) -> Iterator[Hazard]:
+    """Yield a hazard for the first target that lacks one of the `indexes` of a backup, or of an import's source."""
+    for target in targets:
+        if lacked := lacked_indexes(target.indexes, indexes):
+            text = (
+                f"{target.name} lacks {lacked} of {source}. Only keys are copied, so queries of such an index fail "
+                "until you create it"
+            )
+            yield Hazard(HazardKind.LOSES_INDEXES, target.name, text)
+            return
 
 
 def _has_old_search(backup: BackupSet) -> bool:

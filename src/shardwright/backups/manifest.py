@@ -12,7 +12,7 @@ from typing import Any
 
 from shardwright.model.backup import BackupSet, ShardSnapshot, SnapshotCheck, SnapshotCounts
 from shardwright.model.backup_owner import Owner
-from shardwright.model.server_modules import ModuleState
+from shardwright.model.server_modules import ModuleState, SearchIndexes
 from shardwright.model.slots import SlotSet
 
 MANIFEST = "manifest.json"
@@ -67,7 +67,9 @@ def to_json(backup: BackupSet) -> str:
         fields["missing_shards"] = list(backup.missing_shards)
     if backup.modules:
         fields["modules"] = [{"name": one.name, "version": one.version, "path": one.path} for one in backup.modules]
-        fields["search_indexes"] = backup.indexes
+        fields["search_indexes"] = backup.indexes.count
+    if backup.indexes.names:
+        fields["search_index_names"] = sorted(backup.indexes.names)
     return json.dumps(fields, indent=2) + "\n"
 
 
@@ -94,7 +96,7 @@ def from_json(text: str) -> BackupSet:
             files=fields.get("files", {}),
             missing_shards=tuple(map(str, fields.get("missing_shards", ()))) if found != FORMAT else (),
             modules=tuple(map(_module, fields.get("modules", ()))),
-            indexes=int(fields.get("search_indexes", 0)),
+            indexes=_indexes(fields),
             owner=read_owner(fields["cluster"], fields.get("deployment")),
         )
         for file in backup.files:
@@ -193,6 +195,11 @@ def _check(name: str) -> SnapshotCheck:
 
 def _module(fields: dict[str, Any]) -> ModuleState:
     return ModuleState(str(fields["name"]), int(fields["version"]), str(fields["path"]))
+
+
+def _indexes(fields: dict[str, Any]) -> SearchIndexes:
+    names = frozenset(map(str, fields.get("search_index_names", ())))
+    return SearchIndexes(int(fields.get("search_indexes", 0)), names)
 
 
 def _user(text: str) -> str:

@@ -9,6 +9,7 @@ from shardwright.engines.snapshot_formats import readers_of, reads
 from shardwright.engines.version import Version, VersionRange
 from shardwright.errors import PlanError
 from shardwright.model.backup import BackupSet, ShardSnapshot
+from shardwright.model.server_modules import SearchIndexes
 from shardwright.server.limits import largest_value
 
 SETTINGS = ("databases", "cluster-databases", "proto-max-bulk-len", "client-query-buffer-limit", "rdb-version-check")
@@ -26,7 +27,7 @@ class RestoreTarget:
         sharded: whether it is a cluster's node.
         settings: at least those of `SETTINGS` that differ from the engine's defaults.
         modules: the names of its modules. Of a server that does not run yet, only those that are built in.
-        indexes: the number of its search indexes.
+        indexes: its search indexes.
     """
 
     name: str
@@ -35,7 +36,7 @@ class RestoreTarget:
     sharded: bool
     settings: Mapping[str, str]
     modules: frozenset[str]
-    indexes: int = 0
+    indexes: SearchIndexes = SearchIndexes()
 
     @property
     def engine(self) -> str:

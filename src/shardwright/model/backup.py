@@ -9,7 +9,7 @@ from enum import StrEnum
 
 from shardwright.model.backup_owner import Owner
 from shardwright.model.seat import Seat
-from shardwright.model.server_modules import ModuleState
+from shardwright.model.server_modules import ModuleState, SearchIndexes
 from shardwright.model.slots import ALL_SLOTS, SlotSet
 from shardwright.model.wording import count, size
 
@@ -175,7 +175,7 @@ class BackupSet:
         files: the files beside the snapshots: name to SHA-256.
         missing_shards: the names of the shards that were down.
         modules: the modules that the servers had loaded.
-        indexes: the largest number of search indexes on a server. These are in the snapshots, but are no keys.
+        indexes: the search indexes that any primary had. These are in the snapshots, but are no keys.
         owner: the deployment that it belongs to; None in sets of version 0.4 and earlier.
     """
 
@@ -191,7 +191,7 @@ class BackupSet:
     files: Mapping[str, str] = field(default_factory=dict)
     missing_shards: tuple[str, ...] = ()
     modules: tuple[ModuleState, ...] = ()
-    indexes: int = 0
+    indexes: SearchIndexes = SearchIndexes()
     owner: Owner | None = None
 
     @property

@@ -28,13 +28,17 @@ class Severity(StrEnum):
 
 @dataclass(frozen=True, slots=True)
 class Finding:
-    """One fact that was checked: stable code, severity, subject (node, shard or host), message, and what to do."""
+    """One fact that was checked: stable code, severity, subject (node, shard or host), message, and what to do.
+
+    `about_servers` is false for what only the application can mend. Such an error fails the proof, but holds up no work.
+    """
 
     code: str
     severity: Severity
     subject: str
     message: str
     hint: str = ""
+    about_servers: bool = True
 
     @property
     def is_about_fatal_loss(self) -> bool:
@@ -122,6 +126,16 @@ class Report:
     def healthy(self) -> bool:
         """Whether no finding is an error."""
         return not any(f.severity is Severity.ERROR for f in self.findings)
+
+    @property
+    def server_errors(self) -> list[Finding]:
+        """The errors that hold up work on the servers."""
+        return [finding for finding in self.findings if finding.severity is Severity.ERROR and finding.about_servers]
+
+    @property
+    def servers_healthy(self) -> bool:
+        """Whether the work that waits for a proof may go on."""
+        return not self.server_errors
 
     @property
     def slots_wanted(self) -> int:

@@ -1,7 +1,8 @@
-"""Modules of the servers: those that `cluster.yml` asks for, and those that a server has loaded."""
+"""Modules of the servers: those that `cluster.yml` asks for, those that a server has loaded, and their indexes."""
 
 from __future__ import annotations
 
+from collections.abc import Collection
 from dataclasses import dataclass
 
 
@@ -37,3 +38,23 @@ class ModuleState:
 
     def __str__(self) -> str:
         return f"{self.name} ({self.path})"
+
+
+@dataclass(frozen=True, slots=True)
+class SearchIndexes:
+    """The search indexes of a server or a backup. They are no keys: each server keeps their definitions itself.
+
+    Attributes:
+        count: how many there are.
+        names: those that are known. A server may refuse to list them, valkey-search lists only those of one database,
+            and older backups have no names.
+    """
+
+    count: int = 0
+    names: frozenset[str] = frozenset()
+
+    @classmethod
+    def of_all(cls, several: Collection[SearchIndexes]) -> SearchIndexes:
+        """The indexes that any of these has."""
+        names = frozenset(name for one in several for name in one.names)
+        return cls(max([len(names), *(one.count for one in several)]), names)

@@ -57,7 +57,7 @@ class RunResult(Protocol):
 
     @property
     def identities(self) -> Mapping[Seat, str]:
-        """The ID that each server gives itself; empty if the report is not healthy."""
+        """The ID that each server gives itself; empty if the servers are not healthy."""
 
     @property
     def postponed(self) -> Sequence[Hazard]:

@@ -3,18 +3,20 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from itertools import pairwise
 
 from shardwright.engines import quote, tables
 from shardwright.engines.known_modules import BUILT_IN, own_names
 from shardwright.model.masking import MASK, is_secret_name
-from shardwright.model.server_modules import Module, ModuleState
+from shardwright.model.server_modules import Module, ModuleState, SearchIndexes
 from shardwright.model.wire import Command, Reply
-from shardwright.server.replies import info_of, number, printable
+from shardwright.model.wording import count, listed
+from shardwright.server.replies import number, printable
 
 LIST_MODULES: Command = ("MODULE", "LIST")
 MODULE_INFO: Command = ("INFO", "modules")
+LIST_INDEXES: Command = ("FT._LIST",)
 LOAD = "loadmodule"
 _LOGIN = re.compile("pass|auth$|credential", re.IGNORECASE)
 
@@ -42,9 +44,32 @@ def _text(reply: Reply | None) -> str:
     return reply.decode("utf-8", "replace") if isinstance(reply, bytes) else ""
 
 
-def count_indexes(reply: Reply) -> int:
-    """The number of search indexes, from the reply to `MODULE_INFO`. RediSearch 1 reports none: its indexes are keys."""
-    return number(info_of(reply), "search_number_of_indexes")
+def loaded_module(loaded: Iterable[ModuleState] | None, name: str) -> ModuleState | None:
+    """The loaded module with this name in `MODULE LIST`; None if there is none, or the server does not tell."""
+    return next((module for module in loaded or () if module.name == name), None)
+
+
+def count_indexes(info: Mapping[str, str]) -> int:
+    """The number of search indexes, from the fields of `MODULE_INFO`. RediSearch 1 reports none: its indexes are keys."""
+    return number(info, "search_number_of_indexes")
+
+
+def index_names(reply: Reply) -> frozenset[str]:
+    """Parse the reply to `LIST_INDEXES`; empty if the server refused it."""
+    names = reply if isinstance(reply, list) else ()
+    return frozenset(name.decode("utf-8", "backslashreplace") for name in names if isinstance(name, bytes))
+
+
+def lacked_indexes(found: SearchIndexes, wanted: SearchIndexes) -> str:
+    """Those of `wanted` that `found` lacks for certain, such as ``the search index 'books'``; empty if there are none."""
+    absent = sorted(wanted.names - found.names)
+    unnamed = found.count - len(found.names)
+    if absent and not unnamed:
+        noun = "search index" if len(absent) == 1 else "search indexes"
+        return f"the {noun} {listed(repr(printable(name, 100)) for name in absent)}"
+    # An index without a known name may be any of the wanted ones.
+    least = max(len(absent) - unnamed, wanted.count - found.count)
+    return count(least, "search index", "search indexes") if least > 0 else ""
 
 
 def load_lines(modules: Iterable[Module]) -> Iterator[str]:

@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 import redis
-from tests.kit.engines.modules import build_module, loaded_modules
+from tests.kit.engines.modules import build_module, build_search, loaded_modules
 from tests.kit.hints.advice import advised
 from tests.kit.projects.environments import Result, client
 from tests.kit.projects.local_cluster import Local, claimed
@@ -264,13 +264,14 @@ def test_a_machine_without_the_module_backs_up_but_refuses_to_copy_keys(deployme
 
 
 def test_indexes_outside_the_keys_are_not_lost_without_consent(deployment: Deployment) -> None:
-    """Our module plays the part of RediSearch 2 or later: it has its name, and reports indexes in the same way."""
-    search = {"name": "search", "path": str(build_module(deployment.directory / "search.so", "search", indexes=True))}
+    """Our module plays the part of RediSearch 2.10."""
+    search = {"name": "search", "path": str(build_search(deployment.directory / "search.so", 21_020))}
     deployment.deploy(search)
     for server in deployment.servers:
-        server.execute_command("SEARCH.INDEXES", 2)
+        server.execute_command("FT.CREATE", "books")
+        server.execute_command("FT.CREATE", "films")
     assert {deployment.send("SET", key, "1") for key in KEYS} == {True}
-    assert "2 search indexes" in deployment.refuses("module-in-use")
+    assert "the search indexes 'books', 'films'" in deployment.refuses("module-in-use")
     succeeded(deployment.run("verify"))  # only a warning
     deployment.write(search)
     succeeded(deployment.run("backup create", "--to", "backups"))
@@ -291,7 +292,7 @@ def test_indexes_outside_the_keys_are_not_lost_without_consent(deployment: Deplo
         assert "loses-indexes" in failed(deployment.run(verb), "hazard-not-allowed")
     with pytest.raises(redis.ConnectionError):
         deployment.servers[3].ping()
-    deployment.deploy(search, options=("--allow", "loses-indexes"))
+    failed(deployment.run("deploy", "--allow", "loses-indexes"), "indexes-differ")
     assert deployment.each_key("GET") == {"1"}
 
 

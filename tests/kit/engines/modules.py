@@ -1,10 +1,11 @@
-"""Modules for real servers: `tally.c`, built here, and Debian's RediSearch."""
+"""Modules for real servers: `tally.c` and `search.c`, built here, and Debian's RediSearch."""
 
 from __future__ import annotations
 
 import fcntl
 import shutil
 import subprocess
+from collections.abc import Mapping
 from pathlib import Path
 
 import pytest
@@ -12,15 +13,12 @@ import redis
 from tests.kit.engines.releases import CACHE
 from tests.kit.lab.common import apt_get, run
 
-SOURCE = Path(__file__).with_name("tally.c")
-
 
 def build_module(file: Path, name: str = "tally", *, version: int = 1, indexes: bool = False) -> Path:
     """Build the module as `file`, which it replaces at once. The type of its keys is its name, filled up with ``-``.
 
     With the name ``timeseries``, it stands in for RedisTimeSeries.
     """
-    compiler = shutil.which("cc") or pytest.skip("no C compiler: install gcc")
     series = name == "timeseries"
     kind = "TSDB-TYPE" if series else f"{name:-<9}"
     values = {
@@ -30,10 +28,20 @@ def build_module(file: Path, name: str = "tally", *, version: int = 1, indexes: 
         "INDEXES": int(indexes),
         "SERIES": int(series),
     }
+    return _build("tally.c", file, values)
+
+
+def build_search(file: Path, version: int) -> Path:
+    """Build the stand-in for this version of RediSearch as `file`. From 80,400 on, it loads only into Redis 8.8."""
+    return _build("search.c", file, {"VERSION": version})
+
+
+def _build(source: str, file: Path, values: Mapping[str, object]) -> Path:
+    compiler = shutil.which("cc") or pytest.skip("no C compiler: install gcc")
     options = ["-shared", "-fPIC", "-ffreestanding", "-nostdlib", "-fno-stack-protector"]
     options += [f"-D{macro}={value}" for macro, value in values.items()]
     file.parent.mkdir(parents=True, exist_ok=True)
-    subprocess.run([compiler, *options, "-o", f"{file}.new", SOURCE], check=True, timeout=120)
+    subprocess.run([compiler, *options, "-o", f"{file}.new", Path(__file__).with_name(source)], check=True, timeout=120)
     return Path(f"{file}.new").replace(file)
 
 

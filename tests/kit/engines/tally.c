@@ -4,7 +4,8 @@
  *   NAME.GET key    the number
  *
  * With INDEXES it also keeps a number outside the keys, as search modules keep their indexes: NAME.INDEXES n sets it,
- * snapshots have it, and INFO reports it as NAME_number_of_indexes.
+ * snapshots have it, and INFO reports it as NAME_number_of_indexes. Stored backups of releases have this form; for
+ * indexes with names, see search.c.
  *
  * With SERIES it has two commands of RedisTimeSeries: TS.INFO, which shows a compaction rule for a number above 1, and
  * NAME.REFRESHCLUSTER, which only logs the same line as the real one. INFO commandstats counts its calls.

@@ -19,7 +19,7 @@ from shardwright.ports import Transport
 _PLAIN_READS = frozenset(
     {
         *("INFO", "READONLY", "GET", "MEMORY", "DUMP", "DBSIZE", "MULTI", "EXEC"),
-        *("SELECT", "SCAN", "EVAL_RO", "WATCH", "UNWATCH", "TIME", "TYPE", "WAIT"),
+        *("SELECT", "SCAN", "EVAL_RO", "WATCH", "UNWATCH", "TIME", "TYPE", "WAIT", "FT._LIST"),
     }
 )
 _READS = frozenset(

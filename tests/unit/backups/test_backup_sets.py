@@ -12,6 +12,7 @@ from shardwright.backups.manifest import from_json, to_json
 from shardwright.backups.retention import ListedSet, expired_sets
 from shardwright.model.backup import SnapshotCounts
 from shardwright.model.backup_place import read_place
+from shardwright.model.server_modules import SearchIndexes
 
 PARTIAL = Path(__file__).with_name("manifest-format-2.json").read_text()
 NAME = "cache-20260101T000000Z-0000"
@@ -54,8 +55,17 @@ def test_a_manifest_with_modules_has_its_own_format_whole_or_partial() -> None:
     backup = from_json(text)
     assert [(module.name, module.path) for module in backup.modules] == [("tally", "/opt/modules/tally.so")]
     assert to_json(backup) == text
-    partial = replace(from_json(PARTIAL), modules=backup.modules, indexes=2)
+    partial = replace(from_json(PARTIAL), modules=backup.modules, indexes=SearchIndexes(2))
     assert (json.loads(to_json(partial))["format"], from_json(to_json(partial))) == (3, partial)
+
+
+def test_a_manifest_has_the_names_of_search_indexes_or_only_their_number() -> None:
+    older = json.loads(Path(__file__).with_name("manifest-format-3.json").read_text()) | {"search_indexes": 2}
+    assert from_json(json.dumps(older)).indexes == SearchIndexes(2)
+    named = older | {"search_index_names": ["books", "films"]}
+    backup = from_json(json.dumps(named))
+    assert backup.indexes == SearchIndexes(2, frozenset({"books", "films"}))
+    assert json.loads(to_json(backup)) == named
 
 
 @pytest.mark.parametrize("change", [{"format": 1}, {"missing_shards": []}, {"shards": []}])

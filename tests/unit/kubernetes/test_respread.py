@@ -58,7 +58,7 @@ class World:
         self.environment, self.api = Environment(Path("cluster.yml"), spec), Api(there.login, "", self.clock)
         platform = KubernetesPlatform(spec, self.api, self.clock, next(iter(self.environment.mode.processes.values())))
         self.session = Session(self.environment, platform, Request(Command.DEPLOY), warn=self.warnings.append)
-        self.session.proof = SimpleNamespace(report=SimpleNamespace(healthy=True))
+        self.session.proof = SimpleNamespace(report=SimpleNamespace(servers_healthy=True))
         self.job = Respread(self.session, platform)
         self.job._find_primaries = lambda: {f"cache-shard-{n}-1": f"cache-shard-{n}-0" for n in (1, 2, 3)}
 

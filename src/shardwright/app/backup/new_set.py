@@ -48,6 +48,7 @@ from shardwright.model.option_words import ENVIRONMENT, STATUS_LINE
 from shardwright.model.progress import reporting
 from shardwright.model.report import Finding, Severity
 from shardwright.model.seat import Seat
+from shardwright.model.server_modules import SearchIndexes
 from shardwright.model.shard_state import ShardState
 from shardwright.ports import Clock, Transport
 from shardwright.server.fork_memory import Fork
@@ -272,5 +273,5 @@ def _described(
         files=dict(writer.add(name, data) for name, data in files.items()),
         missing_shards=sources.down,
         modules=tuple({one.name: replace(one, arguments=()) for modules, _ in loaded for one in modules}.values()),
-        indexes=max(indexes for _, indexes in loaded),
+        indexes=SearchIndexes.of_all([indexes for _, indexes in loaded]),
     )

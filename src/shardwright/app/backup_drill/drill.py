@@ -119,7 +119,7 @@ def drill_backup(environment: Environment, place: Place, request: Request, progr
 
 
 def _indexes(backup: BackupSet) -> Iterator[Finding]:
-    if backup.indexes:
+    if backup.indexes.count:
         text = "the search indexes were loaded with the snapshots, but only the keys were copied and compared"
         yield Finding("not-restored", Severity.INFO, backup.cluster, text)
 

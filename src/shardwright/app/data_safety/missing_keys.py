@@ -45,7 +45,7 @@ def with_missing_keys(session: Session, report: Report, *, restored: bool = Fals
         is_due = surveyed and not session.environment.spec.platform.shows_disks
         if is_due or not all(one is not None and one.stands_for(renewed) for one in records):
             findings += _write(session, renewed)
-    if session.verb.installs and report.healthy:  # from now on, missing data is a loss again
+    if session.verb.installs and report.servers_healthy:  # from now on, missing data is a loss again
         from shardwright.app.backup_places import note_deletion  # `status` doesn't need its imports
 
         note_deletion(session.environment, session.request.reports, "")

@@ -144,6 +144,6 @@ class LastPart(Deploy):
         with offering_to_skip(self.session):
             self.converge()
         self.roll_if_due()
-        if self.session.proof is not None and self.session.proof.report.healthy:
+        if self.session.proof is not None and self.session.proof.report.servers_healthy:
             site.mark_data()
         self.ask_for_postponed()

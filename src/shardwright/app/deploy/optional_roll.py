@@ -29,7 +29,9 @@ def roll_if_due(session: Session, deploy_servers: Callable[[RunContext], object]
     """
     proof = session.proof
     assert proof is not None
-    facts = replace(_facts(session), is_healthy=proof.report.healthy and not session.down, is_awaited=is_awaited)
+    facts = replace(
+        _facts(session), is_healthy=proof.report.servers_healthy and not session.down, is_awaited=is_awaited
+    )
     if (roll := _offer(session, steps_of(session.steps.phases), facts, is_preview=False)) is None:
         return []
     warnings: list[Finding] = []

@@ -507,7 +507,7 @@ class Deploy:
         session = self.session
         if self.saved_plan is not None or self.restores or (healing := self.healing()) is None:
             return
-        if session.proof is not None and session.proof.report.healthy and not session.down:
+        if session.proof is not None and session.proof.report.servers_healthy and not session.down:
             healing.restore_spread(self.converge)
 
     def roll_if_due(self) -> None:
@@ -523,14 +523,14 @@ class Deploy:
         """Do what had to wait for the proof, such as deleting emptied pods. Nothing is done without one."""
         proof = self.session.proof
         assert proof is not None
-        self.session.enter(DeployStage.FINISH if proof.report.healthy else DeployStage.VERIFY)
-        if proof.report.healthy:
+        self.session.enter(DeployStage.FINISH if proof.report.servers_healthy else DeployStage.VERIFY)
+        if proof.report.servers_healthy:
             self.session.site.finish(proof)
 
     def ask_for_postponed(self) -> None:
         """End a healthy run with the question for the steps that it has left out."""
         proof = self.session.proof
-        if proof is not None and proof.report.healthy:
+        if proof is not None and proof.report.servers_healthy:
             require_allowed(proof.postponed, self.session.request.allow, "all else is done, but the last step")
 
     def healing(self) -> Healing | None:

@@ -30,7 +30,7 @@ def link_findings(session: Session, report: Report) -> list[Finding]:
 
     In a healthy cluster, a missing link has one node timeout to appear: servers may just have started.
     """
-    errors = {finding.code for finding in report.findings if finding.severity is Severity.ERROR}
+    errors = {finding.code for finding in report.server_errors}
     if not session.environment.has_bus_between_hosts or "firewall-list-old" in errors:
         return []
     # Beside other errors, such as a server that has just started, a missing link says little.

@@ -80,7 +80,7 @@ def _note_certificates(session: Session, report: Report) -> None:
     if tls is None or not session.verb.installs or session.down or session.platform.left_out:
         return
     certificates = session.environment.certificates
-    is_proved = report.healthy and any(finding.code == "tls-served" for finding in report.findings)
+    is_proved = report.servers_healthy and any(finding.code == "tls-served" for finding in report.findings)
     if certificates is None or not certificates.ca_key or not is_proved:
         return
     from shardwright.adapters.certificate_files import note_deployed  # slow to import
@@ -104,7 +104,7 @@ def _new_ca(session: Session, report: Report) -> Iterator[Finding]:
     text = f"a new CA was made for this cluster; its key is only in {certificates.ca_key}"
     hint = "keep a copy of that directory: without it, nobody can deploy to the cluster from another machine or from CI"
     yield Finding("tls-new-ca", Severity.INFO, "tls", text, hint)
-    if report.healthy:
+    if report.servers_healthy:
         with suppress(OSError):  # then the next deploy says it again
             mark.unlink()
 

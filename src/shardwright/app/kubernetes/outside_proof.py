@@ -44,7 +44,7 @@ def prove_outside(session: Session, outside: Outside, report: Report) -> tuple[F
     """Findings about the way of clients outside. None without `kubernetes.expose`, or if `report` has errors already."""
     spec, clock = session.environment.spec, outside.clock
     expose, missing = expose_of(spec), tuple(outside.findings(spec))
-    if expose is None or missing or not report.healthy:
+    if expose is None or missing or not report.servers_healthy:
         return missing
     wait = Wait(clock, PATIENCE, pause=1.0, progress=outside.progress, phase="outside")
     time_to_open = outside.deadline - clock.now()

@@ -127,7 +127,7 @@ class Respread(Job[MoveReplica]):
 
     @property
     def _is_proved(self) -> bool:
-        return self.session.proof is not None and self.session.proof.report.healthy
+        return self.session.proof is not None and self.session.proof.report.servers_healthy
 
     def _may_move(self) -> bool:
         spec = self.platform.spec

@@ -19,7 +19,7 @@ from shardwright.errors import PlanError, ShardwrightError
 from shardwright.members.settings.control.undo_leftovers import undo_leftovers
 from shardwright.model.progress import no_progress
 from shardwright.model.reboot import BootState, Turn
-from shardwright.model.report import Report, Severity
+from shardwright.model.report import Report
 from shardwright.model.saved_plan import digest
 from shardwright.model.wording import listed
 from shardwright.platforms.hosts.control.host_access import HostInspection
@@ -99,7 +99,7 @@ def _prove(session: Session) -> bool:
     session.steps.close()
     session.look()
     verify(session)
-    return session.proof is not None and session.proof.report.healthy
+    return session.proof is not None and session.proof.report.servers_healthy
 
 
 def _refuse_shared_kernels(states: Mapping[str, BootState]) -> None:
@@ -114,8 +114,7 @@ def _refuse_shared_kernels(states: Mapping[str, BootState]) -> None:
 
 def _require_healthy(report: Report) -> None:
     """Too many primaries in one failure domain are no obstacle: each handover may cause that, and the run ends it."""
-    errors = [finding for finding in report.findings if finding.severity is Severity.ERROR]
-    errors = [finding for finding in errors if finding.code != "setting-temporary"]  # the run undoes them
+    errors = [finding for finding in report.server_errors if finding.code != "setting-temporary"]  # the run undoes them
     # Only an upgrade helps a stranded replica. The job sees to it that no other host goes down first.
     if stranded := {finding.subject for finding in errors if finding.code == "engine-older"}:
         errors = [one for one in errors if one.subject not in stranded and one.code not in _WITHOUT_REPLICAS]

@@ -164,7 +164,7 @@ def _may_have_lost_marker(session: Session, backup: BackupSet) -> bool:
 def _form(session: Session, context: RunContext) -> None:
     """Deploy without clients. Keys that this run saw before were those of an unfinished restore, and may be gone."""
     formed = session.mode.deploy(replace(context, keys=KeyWatch()), extra_findings=(), saved_plan=None)
-    faults = (f for f in formed.report.findings if f.severity is Severity.ERROR)
+    faults = formed.report.server_errors
     if fault := next((f for f in faults if f.code != "functions-differ"), None):  # a killed restore leaves that
         hint = fault.hint or f"see its state: shardwright status {ENVIRONMENT}"
         raise ApplyError("restore-not-formed", f"the cluster is not healthy: {fault.message}", hint=hint)

@@ -61,7 +61,7 @@ class LostKeys(Job[Step]):
         if shards:
             _require_slots(source, reduce(or_, (shard.slots for shard in shards)))
             restore.require_memory(session, source.backup.shards, shards, transport)
-            require_running_fit(session, source, snapshots_for(source, shards), shards, transport)
+            require_running_fit(session, source, snapshots_for(source, shards), shards, transport, flushes=True)
         self._watch = ServerWatch((shard.primary for shard in shards), transport, session.mode.servers.settings)
         self._runner = RefillRunner(self._refill, self.context, self._write, self._require_no_losses)
         return self._refill.plan

@@ -7,6 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Generator, Iterable, Sequence
 from contextlib import closing
+from dataclasses import replace
 from itertools import chain
 
 from shardwright.app.backup.local_engine import keep_local_engine, local_modules
@@ -23,6 +24,7 @@ from shardwright.model.backup import ShardSnapshot
 from shardwright.model.consent import missing_consent
 from shardwright.model.plan import Hazard
 from shardwright.model.progress import reporting
+from shardwright.model.server_modules import SearchIndexes
 from shardwright.model.shard_state import ShardState
 from shardwright.ports import Transport
 
@@ -38,9 +40,16 @@ def require_running_fit(
     snapshots: Sequence[ShardSnapshot],
     shards: Sequence[ShardState],
     transport: Transport,
+    *,
+    flushes: bool = False,
 ) -> None:
-    """Ask the servers of `shards`, and call `require_fit` and `require_copyable` for them."""
+    """Ask the servers of `shards`, and call `require_fit` and `require_copyable` for them.
+
+    `flushes`: the restore empties these servers first, which also drops their search indexes.
+    """
     targets = running_targets(shards, transport)
+    if flushes:
+        targets = [replace(target, indexes=SearchIndexes()) for target in targets]
     require_fit(source, snapshots, targets)
     refuse(module_refusals(source.backup, session.environment.spec.modules, targets))
     require_server_clocks(session, source, shards, transport)

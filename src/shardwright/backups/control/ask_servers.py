@@ -5,16 +5,17 @@ from __future__ import annotations
 from collections.abc import Iterable, Sequence
 
 from shardwright.errors import ObservationError
+from shardwright.members.replication.control.read_indexes import named_indexes
 from shardwright.model.option_words import ENVIRONMENT
 from shardwright.model.seat import Seat
-from shardwright.model.server_modules import ModuleState
+from shardwright.model.server_modules import ModuleState, SearchIndexes
 from shardwright.model.wire import Command, Reply, ReplyError, Silence
 from shardwright.ports import Transport
 from shardwright.server.command_calls import calls_in, writing
 from shardwright.server.commands import LIST_FUNCTIONS
 from shardwright.server.function_libraries import read_libraries
 from shardwright.server.load import ServerLoad
-from shardwright.server.modules import LIST_MODULES, MODULE_INFO, count_indexes, read_modules
+from shardwright.server.modules import LIST_MODULES, read_modules
 from shardwright.server.replies import parse_info
 from shardwright.server.write_counts import WriteCounts
 
@@ -69,9 +70,9 @@ def read_functions(transport: Transport, seat: Seat) -> dict[str, bytes]:
     return read_libraries(ask(transport, seat, LIST_FUNCTIONS)[0])
 
 
-def read_module_data(transport: Transport, seat: Seat) -> tuple[tuple[ModuleState, ...], int]:
-    """Return the modules of a server, and the number of its search indexes. For errors, see `ask`."""
-    (info,) = ask(transport, seat, MODULE_INFO)
+def read_module_data(transport: Transport, seat: Seat) -> tuple[tuple[ModuleState, ...], SearchIndexes]:
+    """Return the modules of a server, and its search indexes. For errors, see `ask`."""
+    indexes = named_indexes({seat: ask_info(transport, seat, "modules")}, transport)[seat]
     listing = transport.ask({seat: (LIST_MODULES,)}, timeout=SECONDS)[seat]  # servers may have that command disabled
     modules = None if isinstance(listing, Silence) else read_modules(listing[0])
-    return modules or (), count_indexes(info)
+    return modules or (), indexes

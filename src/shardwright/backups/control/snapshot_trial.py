@@ -13,6 +13,7 @@ from shardwright.engines.known_modules import BUILT_IN, TIME_SERIES
 from shardwright.engines.snapshot_formats import SHARED_FORMAT, VALKEY_FORMAT, format_of
 from shardwright.engines.version import Version
 from shardwright.errors import PlanError
+from shardwright.members.replication.control.read_indexes import named_indexes
 from shardwright.members.settings.control.module_data import series_with_rules
 from shardwright.model.backup import ShardSnapshot
 from shardwright.model.hazard_kind import HazardKind
@@ -20,8 +21,7 @@ from shardwright.model.plan import Hazard
 from shardwright.model.seat import Seat
 from shardwright.model.wording import key_text, size
 from shardwright.ports import Command, Transport
-from shardwright.server.modules import count_indexes
-from shardwright.server.replies import parse_settings, printable, product_of, text_of
+from shardwright.server.replies import info_of, parse_settings, printable, product_of, text_of
 
 SCANNED = 2_000
 _SCRIPT = """
@@ -49,7 +49,7 @@ def read_target(transport: Transport, seat: Seat) -> RestoreTarget:
     lines = (line for line in text_of(modules).splitlines() if line.startswith("module:name="))
     names = frozenset(line.removeprefix("module:name=").partition(",")[0] for line in lines)
     sharded = info.get("cluster_enabled") == "1"
-    indexes = count_indexes(modules)
+    indexes = named_indexes({seat: info_of(modules)}, transport)[seat]
     return RestoreTarget(str(seat), product, Version.parse(version), sharded, parse_settings(settings), names, indexes)
 
 

@@ -12,6 +12,7 @@ from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from itertools import compress
 
+from shardwright.backups.backup_modules import uncopied_indexes
 from shardwright.backups.control.ask_servers import ask_info, read_functions
 from shardwright.backups.control.snapshot_trial import read_engine
 from shardwright.backups.restore_hazards import room_hazards
@@ -28,6 +29,7 @@ from shardwright.imports.control.source import DUMPED, FIELD_TTLS, PRODUCER_IDS,
 from shardwright.imports.control.target import Target
 from shardwright.members.replication.clocks import hazards_against, voted_clock_hazards
 from shardwright.members.replication.control.read_clocks import read_offsets
+from shardwright.members.replication.control.read_indexes import named_indexes
 from shardwright.model.hazard_kind import HazardKind
 from shardwright.model.plan import Hazard
 from shardwright.model.slots import ALL_SLOTS, slot_of
@@ -36,8 +38,8 @@ from shardwright.model.wording import count, duration, key_text, size
 from shardwright.server.commands import restore_key
 from shardwright.server.error_replies import RefusalReason, reason_of
 from shardwright.server.load import ServerLoad
-from shardwright.server.modules import MODULE_INFO, count_indexes, may_have_rules
-from shardwright.server.replies import number
+from shardwright.server.modules import MODULE_INFO, may_have_rules
+from shardwright.server.replies import info_of, number
 
 NAMED = 3
 """Keys that a message names."""
@@ -385,13 +387,8 @@ class Checks:
     def _check_modules(self, source: Source) -> bool:
         """Return whether the source has modules that may have types."""
         (reply,) = source.send([MODULE_INFO])
-        server = min(self._target.servers.values(), key=lambda server: server.indexes)
-        if server.indexes < (indexes := count_indexes(reply)):
-            text = (
-                f"{source.name} has {count(indexes, 'search index', 'search indexes')}, and {server.name} has "
-                f"{server.indexes}: keys are copied without indexes, so searches miss them until you create these again"
-            )
-            self._hazards.append(Hazard(HazardKind.LOSES_INDEXES, server.name, text))
+        indexes = named_indexes({source.seat: info_of(reply)}, source.transport)[source.seat]
+        self._hazards += uncopied_indexes(source.name, indexes, self._target.servers.values())
         return not isinstance(reply, bytes) or bool(re.search(rb"module:name=(?!lua,)", reply))
 
     def _check_clock(self, source: Source, load: ServerLoad) -> None:

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Collection
 
 from shardwright.engines import engine_of
+from shardwright.engines.known_modules import is_fit_for_atomic_moves
 from shardwright.engines.product import Capability
 from shardwright.engines.version import Version
 from shardwright.errors import SpecError
@@ -33,14 +34,27 @@ def moves_atomically(view: NodeView) -> bool:
 
 
 def can_import_slots(views: Collection[NodeView]) -> bool:
-    """Whether these servers, a whole cluster, all support atomic imports, are of one series, and have no modules.
+    """Whether these servers, a whole cluster, are of one series, and support atomic imports, as do all their modules.
 
     Redis completes an import even if the target can't read some values, and the source then deletes them. Replicas must
     understand their primary's commands for it, too. A module that does not know of imports is not told which keys have left.
     """
-    if not all(supports(view, Capability.ATOMIC_SLOT_IMPORT) and view.modules == () for view in views):
+    if not all(supports(view, Capability.ATOMIC_SLOT_IMPORT) and _has_fit_modules(view) for view in views):
         return False
     return len({Version.parse(view.version).series for view in views}) == 1
+
+
+def _has_fit_modules(view: NodeView) -> bool:
+    if view.modules is None:  # it may have any
+        return False
+    return all(is_fit_for_atomic_moves(view.product, module.name, module.version) for module in view.modules)
+
+
+def have_same_modules(view: NodeView, other: NodeView) -> bool:
+    """Whether two servers have the same modules in the same versions. Only then can each read all that the other sends."""
+    ours = {(module.name, module.version) for module in view.modules or ()}
+    theirs = {(module.name, module.version) for module in other.modules or ()}
+    return ours == theirs
 
 
 def databases(view: NodeView) -> int:

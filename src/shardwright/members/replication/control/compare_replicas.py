@@ -12,6 +12,7 @@ from typing import NamedTuple
 
 from shardwright.members.replication.control import sample_replicas as sampling
 from shardwright.members.replication.control.batch_digests import LONGEST_NAME
+from shardwright.members.replication.control.compare_indexes import compare_indexes
 from shardwright.members.replication.control.compare_keys import SECOND_LOOK, ComparisonError, Difference, KeyComparison
 from shardwright.members.replication.control.key_digests import oversized_note
 from shardwright.members.replication.control.sample_replicas import Counts, Links, Sample
@@ -51,6 +52,8 @@ class _Result:
             parts.append(f"it could not run {count(self.sample.errors, 'replicated command')} (see its log)")
         for database, (wanted, found) in self.sample.counts.items():
             parts.append(f"it has {count(found, 'key')} in database {database}, not {wanted:,}")
+        if self.sample.index_difference:
+            parts.append(self.sample.index_difference)
         parts += map(_worded, self.keys)
         if len(self.keys) == EXAMPLES:
             parts.append("there may be more")
@@ -127,6 +130,7 @@ def _compare(links: Links, context: WaitContext, *, deep: bool) -> list[_Result]
         return []
     samples = sampling.sample_replicas(links, context.transport)
     _confirm_counts(links, samples, context)
+    compare_indexes(links, samples, context)
     timeout = DEEP_TIMEOUT if deep else sampling.TIMEOUT
     results = [
         _Result(KeyComparison(primary, replica, context.transport, context.clock, timeout), samples[replica])

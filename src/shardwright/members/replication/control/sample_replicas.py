@@ -17,13 +17,14 @@ from shardwright.model.seat import Seat
 from shardwright.model.wire import Answer, Command, Reply, ReplyError, Silence
 from shardwright.ports import Transport
 from shardwright.server.load import ServerLoad
+from shardwright.server.modules import count_indexes
 from shardwright.server.replies import number, parse_info
 
 SAMPLE = 100
 """About so many keys of each database are compared."""
 TIMEOUT = 5.0
 """Seconds for one exchange."""
-_INFO: Command = ("INFO", "replication", "keyspace", "stats")
+_INFO: Command = ("INFO", "replication", "keyspace", "stats", "modules")
 
 Links = Mapping[Seat, Seat]
 """The primary of each replica."""
@@ -43,6 +44,8 @@ class Sample:
         read: keys that both servers answered for.
         large: how many of them are large. Only their types, lengths and TTLs were compared.
         long_names: keys that were left out, because their names are too long.
+        has_indexes: whether it or its primary has search indexes.
+        index_difference: how these differ, once `compare_indexes` has confirmed that.
     """
 
     failure: str = ""
@@ -52,6 +55,8 @@ class Sample:
     read: int = 0
     large: int = 0
     long_names: int = 0
+    has_indexes: bool = False
+    index_difference: str = ""
 
 
 def sample_replicas(links: Links, transport: Transport) -> dict[Seat, Sample]:
@@ -93,7 +98,9 @@ def count_keys(links: Links, transport: Transport) -> tuple[dict[Seat, Sample], 
             samples[replica] = Sample(f"it does not follow {primary} any more")
         else:
             failed = number(infos[replica], "unexpected_error_replies")
-            samples[replica] = Sample(errors=failed, counts=_unequal_counts(infos[primary], infos[replica]))
+            counts = _unequal_counts(infos[primary], infos[replica])
+            has_indexes = bool(count_indexes(infos[primary]) or count_indexes(infos[replica]))
+            samples[replica] = Sample(errors=failed, counts=counts, has_indexes=has_indexes)
             databases[primary] = tuple(ServerLoad.of(infos[primary]).databases)
     return samples, databases
 

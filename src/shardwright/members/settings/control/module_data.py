@@ -11,18 +11,19 @@ from typing import NamedTuple, cast
 
 from shardwright.engines.known_modules import BUILT_IN, SEARCH, TIME_SERIES_TYPE, types_of
 from shardwright.errors import ApplyError, ObservationError, PlanError
+from shardwright.members.replication.control.read_indexes import named_indexes
 from shardwright.members.replication.control.save_files import WaitContext, rewrite_aofs
 from shardwright.members.replication.observed_server import ObservedServer
 from shardwright.members.settings.wanted import Wanted
 from shardwright.model.option_words import LOGS_LINE
 from shardwright.model.plan import Phase, Restart, Until, steps_of
 from shardwright.model.seat import Seat
-from shardwright.model.server_modules import ModuleState
+from shardwright.model.server_modules import ModuleState, SearchIndexes
 from shardwright.model.wire import Answer, Command, Reply, ReplyError, Silence
-from shardwright.model.wording import count, key_text
+from shardwright.model.wording import key_text
 from shardwright.ports import Transport
-from shardwright.server.modules import MODULE_INFO, count_indexes, may_have_rules, removed_modules
-from shardwright.server.replies import printable
+from shardwright.server.modules import MODULE_INFO, lacked_indexes, may_have_rules, removed_modules
+from shardwright.server.replies import info_of, printable
 from shardwright.server.small_steps import with_small_steps
 
 TIMEOUT = 30.0
@@ -67,9 +68,9 @@ def refuse_module_removal(wanted: Wanted, views: Mapping[Seat, ObservedServer], 
     loaded = {module for view in losing.values() for module in view.modules or ()}
     removed = sorted(removed_modules(wanted.modules, loaded), key=str)
     if any(module.name == SEARCH for module in removed):
-        for seat, indexes in read_indexes(losing, transport).items():
-            if indexes:
-                found = f"{seat} has {count(indexes, 'search index', 'search indexes')}"
+        for seat, indexes in require_indexes_of(losing, transport).items():
+            if indexes.count:
+                found = f"{seat} has {lacked_indexes(SearchIndexes(), indexes)}"
                 raise _in_use(removed, found, "drop them first: FT._LIST, FT.DROPINDEX")
     staying = loaded - {*removed}
     safe = {kind for module in wanted.modules for kind in module.types}
@@ -113,14 +114,14 @@ def _in_use(removed: Iterable[ModuleState], found: str, way: str) -> PlanError:
     return PlanError("module-in-use", f"{text}; a server can't load its data without the module", hint=hint)
 
 
-def read_indexes(seats: Iterable[Seat], transport: Transport) -> dict[Seat, int]:
-    """The number of search indexes on each server.
+def require_indexes_of(seats: Iterable[Seat], transport: Transport) -> dict[Seat, SearchIndexes]:
+    """Like `read_indexes`, but each server must answer.
 
     Raises:
         ObservationError: ``command-unanswered``.
     """
     answers = transport.ask(dict.fromkeys(seats, (MODULE_INFO,)), timeout=TIMEOUT)
-    return {seat: count_indexes(_last_reply(seat, answer)) for seat, answer in answers.items()}
+    return named_indexes({seat: info_of(_last_reply(seat, answer)) for seat, answer in answers.items()}, transport)
 
 
 def find_key(

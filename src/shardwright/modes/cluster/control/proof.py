@@ -25,6 +25,7 @@ from shardwright.modes.cluster.control.observation.hidden_keys import hidden_key
 from shardwright.modes.cluster.control.observation.read_restart_needs import (
     restart_needs,
 )
+from shardwright.modes.cluster.control.observation.shard_indexes import index_findings
 from shardwright.modes.cluster.control.observation.status import look_logged_in, user_findings
 from shardwright.modes.cluster.observed_copies import observed_copies
 from shardwright.modes.cluster.state import ClusterState
@@ -68,8 +69,8 @@ class RunResult:
 
     @property
     def identities(self) -> dict[Seat, str]:
-        """The node ID of each server; empty if the report is not healthy."""
-        if self.outcome is None or not self.report.healthy:
+        """The node ID of each server; empty if the servers are not healthy."""
+        if self.outcome is None or not self.report.servers_healthy:
             return {}
         return {seat: str(node.id) for seat, node in self.outcome.state.nodes.items()}
 
@@ -108,6 +109,7 @@ def prove(
             extra += check_canaries(topology, state, context.transport, context.clock)
         extra += [
             *hidden_keys(state, context.transport),
+            *index_findings(topology.name, state, context.transport, context.clock),
             *user_findings(topology, state, context),
             *_logins(topology, context),
         ]

@@ -24,7 +24,7 @@ from shardwright.modes.cluster.plan.functions import has_libraries_of
 from shardwright.modes.cluster.plan.slot_moves import Move, plan_moves
 from shardwright.modes.cluster.plan.slot_owners import Assignment
 from shardwright.modes.cluster.plan.target_memory import eviction_hazards
-from shardwright.modes.cluster.server_features import can_import_slots, databases, moves_atomically
+from shardwright.modes.cluster.server_features import can_import_slots, databases, have_same_modules, moves_atomically
 from shardwright.modes.cluster.state import ClusterState
 from shardwright.modes.cluster.topology import Topology
 
@@ -54,7 +54,7 @@ def reshard_phase(
     found = plan_moves(order, owned, quotas)
     evictions = dict(eviction_hazards(found, topology, state))
     importing = can_import_slots(state.views.values())
-    steps = tuple(_step(move, state, importing, evicts=move[1] in evictions) for move in found)
+    steps = tuple(_step(move, topology, state, importing, evicts=move[1] in evictions) for move in found)
     _require_readers(steps, topology, state)
     phase = Phase("move slots", steps, Until.MOVED, 60.0 + len(state.nodes))
     return phase, (*_hazards(found, topology), *_left_behind(steps, state), *evictions.values())
@@ -89,11 +89,12 @@ def _worth_it(owned: Mapping[Seat, SlotSet], quotas: Mapping[Seat, int]) -> bool
     return False
 
 
-def _step(move: Move, state: ClusterState, importing: bool, *, evicts: bool) -> MigrateSlots:
+def _step(move: Move, topology: Topology, state: ClusterState, importing: bool, *, evicts: bool) -> MigrateSlots:
     """Plan an atomic migration if both ends can do one, or if the cluster is `importing` slots.
 
     An import also loads the source's functions on the target, and replaces those of the same name. So it is planned only
-    if that changes nothing.
+    if that changes nothing. The target and its replicas must also have the source's modules: the source deletes what they
+    can't read.
 
     A target that `evicts` gets its keys one by one. During an atomic migration, Valkey evicts none of the arriving keys:
     it gives up all its own instead, and then fails.
@@ -102,6 +103,9 @@ def _step(move: Move, state: ClusterState, importing: bool, *, evicts: bool) -> 
     if evicts:
         return MigrateSlots(move[0], source.id, move[1], target.id, move[2], False, databases(target.view))
     imported = importing and has_libraries_of(target, source, state)
+    if imported:
+        receivers = next(shard.members for shard in topology.shards if target.seat in shard.members)
+        imported = all(have_same_modules(source.view, state.nodes[seat].view) for seat in receivers)
     atomic = imported or (moves_atomically(source.view) and moves_atomically(target.view))
     return MigrateSlots(move[0], source.id, move[1], target.id, move[2], atomic, databases(target.view), imported)
 

@@ -324,7 +324,7 @@ class KubernetesPlatform:
 
     def client_findings(self, report: Report, *, wait: bool) -> Iterable[Finding]:
         """See `Platform.client_findings`. Checks that the pods are Ready, their memory and claims, and the Service."""
-        wait = wait and report.healthy
+        wait = wait and report.servers_healthy
         names = self.skips.living(declared_names(self.spec))
         if self.skips.names():  # the pods of a new shard get no slots yet, so they are not Ready
             waiting = {row.node for row in report.spares}

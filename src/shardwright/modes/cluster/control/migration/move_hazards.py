@@ -5,21 +5,23 @@ from __future__ import annotations
 from collections.abc import Iterator
 from dataclasses import replace
 
-from shardwright.engines.known_modules import OLD_INDEX, OLD_SEARCH, SEARCH
+from shardwright.engines.known_modules import OLD_INDEX, OLD_SEARCH, SEARCH, SEARCH_ASKS_ALL_SHARDS
 from shardwright.errors import PlanError
 from shardwright.members.run_context import RunContext
-from shardwright.members.settings.control.module_data import find_key, read_indexes
+from shardwright.members.settings.control.module_data import find_key, require_indexes_of
 from shardwright.model.hazard_kind import HazardKind
 from shardwright.model.plan import Hazard, Plan
 from shardwright.model.seat import Seat
+from shardwright.model.server_modules import SearchIndexes
 from shardwright.model.slot_steps import MigrateSlots
-from shardwright.model.wording import count, key_text
+from shardwright.model.wording import key_text
 from shardwright.modes.cluster.control.migration.large_keys import large_key_hazards
 from shardwright.modes.cluster.control.migration.time_series import rule_hazards
 from shardwright.modes.cluster.observation import NodeView
 from shardwright.modes.cluster.state import ClusterState
 from shardwright.modes.cluster.topology import Topology
 from shardwright.ports import Transport
+from shardwright.server.modules import lacked_indexes, loaded_module
 
 
 def with_move_hazards(plan: Plan, topology: Topology, state: ClusterState, context: RunContext) -> Plan:
@@ -38,17 +40,18 @@ def with_move_hazards(plan: Plan, topology: Topology, state: ClusterState, conte
 
 
 def index_hazards(made: Plan, state: ClusterState, transport: Transport) -> Iterator[Hazard]:
-    """A hazard for each server that gets slots from one with more search indexes.
+    """A hazard for each server that gets slots from one with search indexes that it lacks.
 
-    A move takes keys along, but not the indexes that a server keeps beside them. RediSearch 1 keeps each index in keys
-    of many slots, which it reads on one server.
+    A move by key does not take along the indexes that a server keeps beside its keys. By RediSearch's source, an atomic
+    one does, but that has never run with shardwright. RediSearch 1 keeps each index in keys of many slots, which it reads
+    on one server.
 
     Raises:
         PlanError: ``index-not-movable``.
         ObservationError: ``command-unanswered``.
     """
-    moves = [(step.node, step.target) for step in made.steps if isinstance(step, MigrateSlots)]
-    sources = {source: state.nodes[source].view for source, _ in moves}
+    moves = [step for step in made.steps if isinstance(step, MigrateSlots)]
+    sources = {move.node: state.nodes[move.node].view for move in moves}
     if key := find_key(_having(OLD_SEARCH, sources), {OLD_INDEX}, transport, only=True):
         text = (
             f"no slot is moved: {key.seat} has the index {key_text(key.name)} of RediSearch 1, which a move would tear"
@@ -58,15 +61,32 @@ def index_hazards(made: Plan, state: ClusterState, transport: Transport) -> Iter
     if not _having(SEARCH, sources):
         return
     # A server that is still to be installed has no process, and no index.
-    indexes = {seat: 0 for move in moves for seat in move}
-    indexes |= read_indexes([seat for seat in indexes if not state.nodes[seat].view.is_expected], transport)
-    for target, source in {target: source for source, target in moves if indexes[target] < indexes[source]}.items():
-        text = (
-            f"{source} has {count(indexes[source], 'search index', 'search indexes')}, and {target} has "
-            f"{indexes[target]}: searches miss the keys that move there, until you create the indexes again"
-        )
+    indexes = {seat: SearchIndexes() for move in moves for seat in (move.node, move.target)}
+    indexes |= require_indexes_of([seat for seat in indexes if not state.nodes[seat].view.is_expected], transport)
+    texts: dict[Seat, str] = {}
+    # One atomic move is enough to bring an index, even if other sources send their keys one by one.
+    for move in sorted(moves, key=lambda move: not move.imported):
+        if lacked := lacked_indexes(indexes[move.target], indexes[move.node]):
+            texts.setdefault(move.target, f"{move.target} lacks {lacked} of {move.node}. {_outlook(move, state)}")
+    for target, text in texts.items():
         yield Hazard(HazardKind.LOSES_INDEXES, str(target), text)
 
 
+def _outlook(move: MigrateSlots, state: ClusterState) -> str:
+    """What will become of the indexes that the target lacks, and of their queries."""
+    source = state.nodes[move.node].view
+    module = loaded_module(source.modules, SEARCH)
+    if source.product == "redis" and module is not None and module.version >= SEARCH_ASKS_ALL_SHARDS:
+        harm = "each query of such an index fails, on all shards"
+    else:
+        harm = "queries of such an index fail there, and miss the moved keys elsewhere"
+    if move.imported:
+        return (
+            "The atomic move is expected to bring indexes along, but that is not tested with a real RediSearch. If it "
+            f"does not, the proof fails, and {harm}, until you create it again"
+        )
+    return f"The slots move key by key, which brings no index along: {harm}, until you create it again"
+
+
 def _having(name: str, views: dict[Seat, NodeView]) -> dict[Seat, NodeView]:
-    return {seat: view for seat, view in views.items() if any(module.name == name for module in view.modules or ())}
+    return {seat: view for seat, view in views.items() if loaded_module(view.modules, name)}

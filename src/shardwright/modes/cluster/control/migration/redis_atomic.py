@@ -16,6 +16,7 @@ from collections import deque
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
 
+from shardwright.engines.known_modules import SEARCH
 from shardwright.engines.product import Capability
 from shardwright.errors import ApplyError
 from shardwright.members.replication.control.bandwidth import BandwidthLimit
@@ -31,6 +32,7 @@ from shardwright.modes.cluster.control.migration.redis_atomic_tasks import (
     LIMIT,
     PHASE,
     TIMEOUT,
+    await_deferred_trims,
     await_tasks,
     await_trim,
     cancel_import,
@@ -44,6 +46,7 @@ from shardwright.modes.cluster.control.observation.databases import count_outsid
 from shardwright.modes.cluster.migration_commands import DESCRIBE_IMPORT_COMMANDS, LIST_TASKS, import_slots
 from shardwright.modes.cluster.server_features import supports
 from shardwright.modes.cluster.state import ClusterState
+from shardwright.server.modules import loaded_module
 from shardwright.server.replies import number, parse_fields, printable
 from shardwright.server.work import move_work
 from shardwright.waiting import Wait
@@ -132,6 +135,9 @@ class SlotImports:
             receivers = {window.step.target for window in chosen}
             self._failure = self._failure or await_copies(receivers, self._before, self._context)
             pace.spend(sum(window.size for window in chosen))
+        views = self._before.views
+        if searching := {step.node for step in steps if loaded_module(views[step.node].modules, SEARCH)}:
+            await_deferred_trims(sorted(searching), self._context)
 
     def _obstacles(self, targets: Sequence[Seat]) -> dict[Seat, str]:
         """The targets on which an import would lose keys, and why. Redis would report no error."""

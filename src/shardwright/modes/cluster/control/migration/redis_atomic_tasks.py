@@ -16,6 +16,8 @@ from shardwright.model.slot_steps import CancelImport
 from shardwright.model.slots import SlotSet
 from shardwright.model.wire import Answer, Reply, Silence
 from shardwright.modes.cluster.commands import commands
+from shardwright.modes.cluster.control.observation.databases import count_outside
+from shardwright.modes.cluster.control.observation.observe import observe
 from shardwright.modes.cluster.migration_commands import LIST_TASKS, cancel_task
 from shardwright.ports import Transport
 from shardwright.server.replies import number, parse_fields, printable
@@ -127,6 +129,26 @@ def await_trim(target: Seat, context: RunContext) -> None:
         return number(parse_fields(text_in(answer)), "cluster_slot_migration_active_trim_running")
 
     Wait(context.clock, START_LIMIT, 0.05).still_missing(trims)
+
+
+def await_deferred_trims(sources: Collection[Seat], context: RunContext) -> None:
+    """Wait until each of these sources has deleted the keys that have left it, or reports that it is doing so.
+
+    RediSearch defers that for some seconds, until its older queries have ended. Redis does not report a deferred
+    deletion, so until then these keys would look like the only copies.
+    """
+
+    def still_deferred() -> str:
+        views = observe(context.transport, sources, ()).views
+        idle = {seat: view for seat, view in views.items() if view.myself.primary_id is None and not view.trimming}
+        owned = {seat: view.myself.slots for seat, view in idle.items()}
+        loads = {seat: view.load for seat, view in idle.items()}
+        for seat, keys in count_outside(owned, loads, context.transport, TIMEOUT).items():
+            if keys:
+                return f"{seat} has yet to delete the keys that have moved"
+        return ""
+
+    Wait(context.clock, START_LIMIT, 0.5, progress=context.progress, phase=PHASE).still_missing(still_deferred)
 
 
 def await_tasks(seats: Collection[Seat], context: RunContext) -> bool:

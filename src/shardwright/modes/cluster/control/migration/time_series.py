@@ -29,7 +29,7 @@ from shardwright.modes.cluster.observation import NodeView
 from shardwright.modes.cluster.state import ClusterState
 from shardwright.modes.cluster.topology import Topology
 from shardwright.ports import Answer, Transport
-from shardwright.server.modules import removed_modules
+from shardwright.server.modules import loaded_module, removed_modules
 from shardwright.server.replies import printable
 
 _REFRESH = "refresh time series"
@@ -156,4 +156,4 @@ def _with_fixed_view(state: ClusterState) -> list[Seat]:
 
 
 def _module(view: NodeView) -> ModuleState | None:
-    return next((module for module in view.modules or () if module.name == TIME_SERIES), None)
+    return loaded_module(view.modules, TIME_SERIES)

@@ -1,0 +1,224 @@
+"""Search indexes on fake servers of Redis 8.8: in the proof, before handovers, and in moves of slots."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+import pytest
+from tests.kit.failures.transports import Wrapping
+from tests.kit.fake_cluster.cluster import FakeCluster
+from tests.kit.simulation.simulations import deploy
+from tests.simulation.running_cluster import quick
+from tests.simulation.written_keys import THREE, write
+
+from shardwright.errors import PlanError
+from shardwright.members.run_context import RunContext
+from shardwright.model.report import Severity
+from shardwright.model.wire import ReplyError, Silence
+from shardwright.modes.cluster.control.proof import verify_only
+from shardwright.modes.cluster.control.run import form_and_verify
+
+EVEN = quick(THREE)
+ONE, TWO, OTHER = EVEN.shards
+SHIFTED = replace(EVEN, shards=(replace(ONE, quota=ONE.quota + 300), replace(TWO, quota=TWO.quota - 300), OTHER))
+TARGET, SOURCE = ONE.primary, TWO.primary
+(REPLICA,) = (seat for seat in ONE.members if seat != TARGET)
+TRIM_DELAY = 2.0
+
+
+class Searching(Wrapping):
+    """A transport that adds RediSearch to the answers of fake servers. At first, each has the index `books`.
+
+    Attributes:
+        indexes: the names of the indexes of each server.
+        on_list: what happens after each of the next exchanges with FT._LIST.
+        refusing: the servers that refuse FT._LIST.
+        commands: all that were sent.
+    """
+
+    def __init__(self, cluster):
+        super().__init__(cluster.transport())
+        self.clock, self.version = cluster.clock, 80_800
+        self.indexes = {seat: {"books"} for seat in EVEN.nodes}
+        self.on_list, self.refusing, self.commands = [], set(), []
+        self._trims_at = 0.0
+
+    def ask(self, requests, *, timeout):
+        answers = self._inner.ask(requests, timeout=timeout)
+        for seat, batch in requests.items():
+            self.commands += batch
+            if not isinstance(answers[seat], Silence):
+                answers[seat] = [self._reply(seat, *pair) for pair in zip(batch, answers[seat], strict=True)]
+        if self.on_list and any(("FT._LIST",) in batch for batch in requests.values()):
+            self.on_list.pop(0)()
+        return answers
+
+    def _reply(self, seat, command, reply):
+        match command:
+            case ("MODULE", "LIST"):
+                return [[b"name", b"search", b"ver", self.version, b"path", b"/search.so", b"args", []]]
+            case ("INFO", *sections) if "modules" in sections:
+                return reply + b"search_number_of_indexes:%d\r\n" % len(self.indexes[seat])
+            case ("FT._LIST",):
+                return ReplyError("NOPERM") if seat in self.refusing else [n.encode() for n in self.indexes[seat]]
+            case ("CLUSTER", "RESET", *_) if seat == REPLICA:  # its full sync follows
+                self.indexes[seat] = set(self.indexes[TARGET])
+            case ("CLUSTER", "MIGRATION", "IMPORT", *_):
+                self.give(ONE, self.indexes[TARGET] | self.indexes[SOURCE])
+                self._trims_at = self.clock.now() + TRIM_DELAY
+            case ("EXEC",) if seat == SOURCE and self.clock.now() < self._trims_at:  # DBSIZE has the moved keys
+                return [reply[0] + 5, *reply[1:]]
+        return reply
+
+    def give(self, shard, names):
+        for seat in shard.members:
+            self.indexes[seat] = set(names)
+
+    def sent(self, *words):
+        return [command for command in self.commands if command[: len(words)] == words]
+
+
+@pytest.fixture
+def servers():
+    cluster = FakeCluster.of(EVEN, version="8.8.0", settings={"appendonly": "yes", "cluster-node-timeout": "2000"})
+    deploy(EVEN, cluster)
+    write(cluster, {str(number): "v" for number in range(300)})
+    cluster.clock.sleep(2)
+    return Searching(cluster)
+
+
+def verify(servers):
+    return verify_only(EVEN, RunContext(servers, servers.clock)).report
+
+
+def run(servers, wanted, *allowed):
+    return form_and_verify(wanted, RunContext(servers, servers.clock, allowed=allowed))
+
+
+def errors(report):
+    return [finding for finding in report.findings if finding.severity is Severity.ERROR]
+
+
+def codes(report):
+    return {finding.code for finding in report.findings}
+
+
+def test_equal_indexes_are_a_passed_check(servers):
+    report = verify(servers)
+    assert errors(report) == []
+    assert "indexes-match" in codes(report)
+
+
+def test_servers_without_indexes_are_not_asked_for_names(servers):
+    for shard in EVEN.shards:
+        servers.give(shard, ())
+    assert "indexes-match" not in codes(verify(servers))
+    assert servers.sent("FT._LIST") == []
+
+
+def test_a_shard_with_as_many_indexes_but_another_name_fails_the_proof(servers):
+    servers.give(ONE, {"films"})
+    found = {finding.subject: finding for finding in errors(verify(servers))}
+    assert found.keys() == {str(shard.primary) for shard in EVEN.shards}
+    assert found[str(TARGET)].code == "indexes-differ"
+    assert "lacks the search index 'books'" in found[str(TARGET)].message
+    assert "lacks the search index 'films'" in found[str(SOURCE)].message
+    assert "FT.CREATE" in found[str(TARGET)].hint
+
+
+def test_a_missing_index_holds_up_no_work_on_the_servers(servers):
+    servers.give(OTHER, ())
+    result = run(servers, replace(EVEN, live=(*EVEN.live, ("cluster-replica-validity-factor", "7"))))
+    assert result.changed
+    assert not result.report.healthy
+    assert result.report.servers_healthy
+    assert result.identities.keys() == set(EVEN.nodes)
+
+
+def test_an_index_that_is_on_its_way_to_a_shard_is_no_error(servers):
+    servers.give(ONE, ())
+    servers.on_list = [lambda: servers.give(ONE, {"books"})]
+    report = verify(servers)
+    assert errors(report) == []
+    assert "indexes-match" in codes(report)
+
+
+def test_indexes_that_keep_changing_are_not_called_equal(servers):
+    servers.give(ONE, ())
+    servers.on_list = [lambda: servers.give(TWO, {"books", "films"})]
+    report = verify(servers)
+    assert errors(report) == []
+    assert codes(report) & {"indexes-match", "indexes-uncompared"} == {"indexes-uncompared"}
+
+
+def test_a_server_that_refuses_the_names_is_compared_by_number(servers):
+    servers.refusing = {TARGET}
+    assert errors(verify(servers)) == []
+    servers.give(TWO, {"books", "films"})
+    servers.give(OTHER, {"books", "films"})
+    (error,) = errors(verify(servers))
+    assert f"{TARGET} lacks 1 search index" in error.message
+
+
+@pytest.mark.parametrize(
+    ("names", "words"),
+    [(set(), "it lacks the search index 'books'"), ({"books", "old"}, "its primary lacks the search index 'old'")],
+)
+def test_a_replica_with_other_indexes_is_named(servers, names, words):
+    servers.indexes[REPLICA] = names
+    (error,) = errors(verify(servers))
+    assert error.code == "replica-differs"
+    assert error.message == f"{REPLICA} differs from its primary {TARGET}: {words}"
+
+
+def test_an_index_that_is_on_its_way_to_a_replica_is_no_error(servers):
+    servers.indexes[REPLICA] = set()
+    servers.on_list = [tuple, lambda: servers.give(ONE, {"books"})]  # the shards are compared first
+    assert "replicas-match" in codes(verify(servers))
+
+
+def test_a_replica_without_the_index_is_synced_again_before_it_takes_over(servers):
+    servers.indexes[REPLICA] = set()
+    wanted = replace(EVEN, asked_primaries=frozenset({REPLICA}))
+    with pytest.raises(PlanError, match="it lacks the search index 'books'"):
+        run(servers, wanted)
+    assert servers.sent("CLUSTER", "FAILOVER") == []
+
+    assert errors(run(servers, wanted, "recopies-replica").report) == []
+    steps = [command[1] for command in servers.sent("CLUSTER") if command[1] in ("RESET", "FAILOVER")]
+    assert steps[0] == "RESET"
+    assert steps[-1] == "FAILOVER"
+
+
+@pytest.mark.parametrize(
+    ("version", "way", "harm"),
+    [
+        (80_800, "expected to bring indexes along", "each query of such an index fails, on all shards"),
+        (80_200, "key by key", "each query of such an index fails, on all shards"),
+        (21_020, "key by key", "fail there, and miss the moved keys elsewhere"),
+    ],
+)
+def test_the_consent_says_what_is_expected_and_what_queries_will_do(servers, version, way, harm):
+    servers.version = version
+    servers.give(ONE, {"films"})
+    with pytest.raises(PlanError, match="loses-indexes") as refusal:
+        run(servers, SHIFTED)
+    assert f"{TARGET} lacks the search index 'books' of {SOURCE}" in refusal.value.message
+    assert way in refusal.value.message
+    assert harm in refusal.value.message
+
+
+def test_the_proof_waits_for_a_source_whose_module_defers_the_deletion_of_moved_keys(servers):
+    servers.give(ONE, ())
+    report = run(servers, SHIFTED, "loses-indexes").report
+    assert servers.sent("MIGRATE") == []
+    assert errors(report) == []
+    assert "indexes-match" in codes(report)
+
+
+def test_a_move_by_key_to_a_shard_without_the_index_ends_with_a_failed_proof(servers):
+    servers.version = 21_020
+    servers.give(ONE, ())
+    (error,) = errors(run(servers, SHIFTED, "loses-indexes").report)
+    assert servers.sent("CLUSTER", "MIGRATION", "IMPORT") == []
+    assert (error.code, error.subject) == ("indexes-differ", str(TARGET))
