@@ -42,6 +42,7 @@ class Servers:
     def __init__(self, seat=PRIMARY, clients=(), channels=(), imported=False, **fields):
         self.seat, self.clients, self.channels, self.fields = seat, clients, channels, fields
         self.imported, self.commands = imported, []
+        self.processes = b"none"
 
     def ask(self, requests, *, timeout):
         return {seat: [self._reply(seat, command) for command in batch] for seat, batch in requests.items()}
@@ -54,6 +55,8 @@ class Servers:
             return clients if clients is REFUSED else "".join((line("client|list"), *clients)).encode()
         if command[0] == "SCRIPT":
             return [int(self.imported)]
+        if command[0] in ("SELECT", "TYPE"):
+            return self.processes if command == ("TYPE", "processes") else b"OK"
         if command[0] == "PUBSUB":
             return channels
         info = {"role": "slave" if seat == REPLICA else "master", "used_memory": 1_000_000}
@@ -262,3 +265,28 @@ def test_redis_py_is_warned_before_a_server_with_subscribers_stops(channels, kin
 )
 def test_a_look_of_the_watcher_does_not_keep_a_port_open(cmd, age, clients):
     assert clients_at([line(cmd, age=age)], 6379) == clients
+
+
+@pytest.mark.parametrize("link", [line("ping", flags="I"), line("timeseries.INNERCOMMUNICATION"), line("_FT.SEARCH")])
+def test_the_links_between_modules_are_no_clients(link):
+    assert warnings(Servers(clients=[link] * 9), HAND_OVER) == {}
+
+
+SIDEKIQ = line("evalsha", library="redis-client(sidekiq_v8.1.0)")
+NAMELESS = [line("brpop"), line("evalsha")]
+
+
+@pytest.mark.parametrize(
+    ("clients", "processes", "subjects"),
+    [
+        ([SIDEKIQ], b"none", set()),
+        ([SIDEKIQ, line(library="redis-py")], b"set", {"EVALSHA"}),
+        (NAMELESS, b"set", set()),
+        (NAMELESS, b"none", {"EVALSHA", "unknown libraries"}),
+        ([*NAMELESS, line().replace("user=default", "user=shop")], b"set", {"EVALSHA", "unknown libraries"}),
+    ],
+)
+def test_sidekiq_alone_gets_no_warning(clients, processes, subjects):
+    servers = Servers(clients=clients, **SCRIPTS)
+    servers.processes = processes
+    assert set(warnings(servers, HAND_OVER, sharded=False)) == subjects

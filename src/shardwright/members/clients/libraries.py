@@ -8,7 +8,7 @@ from enum import Enum, auto
 
 from shardwright.members.clients.usage import Driver
 
-KNOWN = frozenset({"go-redis", "ioredis", "jedis", "lettuce", "node-redis", "redis-py", "valkey"})
+KNOWN = frozenset({"go-redis", "ioredis", "jedis", "lettuce", "node-redis", "redis-client", "redis-py", "valkey"})
 """Their names in CLIENT LIST, in lower case. valkey-go calls itself ``valkey``."""
 _MAJOR = re.compile(r"\d{1,9}", re.ASCII)
 

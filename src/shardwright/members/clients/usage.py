@@ -7,7 +7,7 @@ Its last command tells it apart.
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Mapping
+from collections.abc import Collection, Mapping
 from dataclasses import dataclass, field, replace
 from functools import cache
 
@@ -24,8 +24,10 @@ OWN_CONNECTIONS = 2
 CHECK_SECONDS = 5
 """A health check is over by then. An older connection that has only greeted or pinged waits in a pool."""
 
-_MEMBER_FLAGS = frozenset("SMOEgoi")
-"""Replicas, the primary and monitors, and the two ends of an atomic slot migration."""
+_MEMBER_FLAGS = frozenset("SMOEgoiI")
+"""Replicas, the primary and monitors, the two ends of an atomic slot migration, and the links between modules."""
+_MODULE_LINKS = ("_ft.", "timeseries.")
+"""How the commands on those links begin. Before Redis 8, they have no flag."""
 _MEMBER_NAMES = ("sentinel-", "redis_exporter")
 _GREETINGS = frozenset({"NULL", "auth", "ping"})
 _ADMINISTRATION = frozenset(
@@ -45,6 +47,15 @@ class Driver:
 
     name: str = ""
     version: str = ""
+
+    @property
+    def is_sidekiq(self) -> bool:
+        """Whether it is Sidekiq's, as in ``redis-client(sidekiq_v8.1.0)``."""
+        return "sidekiq" in self.name.partition("(")[2]
+
+
+SIDEKIQ = Driver("redis-client(sidekiq)")
+"""Stands for the versions of Sidekiq that send no name."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -89,18 +100,42 @@ class Usage:
             unlisted=max(0, _number(info, "connected_clients") - OWN_CONNECTIONS),
         )
 
-    def with_clients(self, client_list: str) -> Usage:
-        """Add what a reply to CLIENT LIST tells."""
+    @property
+    def has_only_sidekiq(self) -> bool:
+        """Whether it has clients, and all of them are Sidekiq's."""
+        return bool(self.drivers) and not self.unlisted and all(driver.is_sidekiq for driver in self.drivers)
+
+    def with_clients(self, client_list: str, with_sidekiq: Collection[int] = ()) -> Usage:
+        """Add what a reply to CLIENT LIST tells. `with_sidekiq` are the databases in which Sidekiq has processes."""
         drivers: Counter[Driver] = Counter()
         readers = 0
-        for line in client_list.splitlines():
-            client = dict(word.partition("=")[::2] for word in line.split())
-            if not _is_application(client):
-                continue
-            drivers[Driver(client.get("lib-name", ""), client.get("lib-ver", ""))] += 1
+        clients = _applications(client_list)
+        workers = {_origin(one) for one in clients if _fetches_jobs(one) and _number(one, "db") in with_sidekiq}
+        for client in clients:
+            driver = Driver(client.get("lib-name", ""), client.get("lib-ver", ""))
+            drivers[SIDEKIQ if not driver.name and _origin(client) in workers else driver] += 1
             if not self.is_primary and _reads(client):
                 readers += 1
         return replace(self, drivers=dict(drivers), readers=readers, unlisted=0)
+
+
+def worker_databases(client_list: str) -> list[int]:
+    """The databases in which a client without a name waits for jobs, as Sidekiq does."""
+    return sorted({_number(client, "db") for client in _applications(client_list) if _fetches_jobs(client)})
+
+
+def _applications(client_list: str) -> list[dict[str, str]]:
+    clients = (dict(word.partition("=")[::2] for word in line.split()) for line in client_list.splitlines())
+    return [client for client in clients if _is_application(client)]
+
+
+def _fetches_jobs(client: Mapping[str, str]) -> bool:
+    return client.get("cmd") == "brpop" and not client.get("lib-name")
+
+
+def _origin(client: Mapping[str, str]) -> tuple[str, str, str]:
+    """What all connections of one process share: its address without the port, its user and its database."""
+    return client.get("addr", "").rpartition(":")[0], client.get("user", ""), client.get("db", "")
 
 
 def may_list_clients(info: Mapping[str, str]) -> bool:
@@ -125,6 +160,8 @@ def _is_application(client: Mapping[str, str]) -> bool:
     if _MEMBER_FLAGS.intersection(client.get("flags", "")) or client.get("name", "").startswith(_MEMBER_NAMES):
         return False
     command = client.get("cmd", "NULL")
+    if command.lower().startswith(_MODULE_LINKS):
+        return False
     if client.get("lib-name") or command in _DISCOVERY:
         return True
     if command in _GREETINGS:

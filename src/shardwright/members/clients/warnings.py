@@ -56,6 +56,8 @@ def _scripts(disruption: Disruption, usages: Mapping[Seat, Usage]) -> Iterator[F
         # A replica without readers has its count from its time as a primary.
         has_readers = usage.readers or usage.unlisted or usage.readonly_calls
         is_in_use = usage.script_calls and (usage.is_primary or has_readers)
+        if usage.has_only_sidekiq:  # it loads its script again
+            continue
         if is_in_use and seat in disruption.restarted | disruption.demoted | disruption.sources:
             calls[seat] = usage.script_calls
     if not calls:
