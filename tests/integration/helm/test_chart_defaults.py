@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import re
+import shutil
 import subprocess
 from base64 import b64decode
 from contextlib import suppress
@@ -334,3 +335,23 @@ def test_a_command_in_the_pod_offers_a_secret_and_no_variable(tmp_path: Path, mo
         read(tmp_path / "cluster.yml", passwords=False)
     assert "password: {secret: NAME/KEY}" in str(refusal.value)
     assert "{env:" not in str(refusal.value)
+
+
+@pytest.mark.parametrize(
+    ("cluster", "is_told"),
+    [
+        ("{engine: redis}", True),
+        ("{kubernetes: {image: 'redis:8.8'}}", True),
+        ("{engine: redis, modules: [json]}", False),
+        ("{engine: redis, kubernetes: {image: 'redis:7.4'}}", False),
+        ("{engine: valkey}", False),
+    ],
+)
+def test_the_notes_say_how_to_load_the_modules_of_redis_8(tmp_path, cluster, is_told):
+    # Only an install prints the notes, and that needs Kubernetes. So a copy of the chart has them in a manifest.
+    chart = shutil.copytree(CHART, tmp_path / "chart")
+    (chart / "templates/NOTES.txt").rename(chart / "notes.txt")
+    (chart / "templates/notes.yaml").write_text('notes: {{ tpl (.Files.Get "notes.txt") . | toJson }}')
+    done = helm("template", "cache", chart, "--set=image=tool", values=f"cluster: {cluster}")
+    assert done.returncode == 0, done.stderr
+    assert ("set cluster.modules: [json" in done.stdout) == is_told
