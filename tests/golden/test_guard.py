@@ -81,7 +81,7 @@ SCRIPTS = {
     "haproxy": lambda: sidecar("haproxy"),
     "volume": lambda: render("kubernetes/volume.sh.j2", {}),
     "module trial": lambda: render(
-        "sh/try_modules.sh.j2", {"server": "s", "lines": ["l"], "named": [("/m.so", ["m"])]}
+        "sh/try_modules.sh.j2", {"server": "s", "lines": ["l"], "has_rules": True, "named": [("/m.so", ["m"])]}
     ),
     "policy trial": lambda: render("kubernetes/try-policy.sh.j2", {}),
     "survey": lambda: disk_command(DiskVerb.LOOK, "/data", "valkey-server")[2],

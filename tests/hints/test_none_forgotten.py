@@ -53,6 +53,8 @@ ELSEWHERE = {
     "integration/settings/test_replaced_values.py::test_the_lines_of_a_preview_keep_what_a_restart_would_drop": (
         "config-refused user-kept drift-user-rights"
     ),
+    "integration/security/test_module_rules.py::"
+    "test_a_command_that_a_script_was_refused_is_named_and_the_hint_allows_it": "command-refused",
     "integration/backup/test_shared_backups.py::test_each_keeps_and_gets_its_own_backups": "backup-of-another",
     "integration/data_safety/test_newest_copy.py::"
     "test_replicas_take_over_from_all_silent_primaries_and_these_follow_later": "shard-data",

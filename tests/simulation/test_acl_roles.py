@@ -12,6 +12,7 @@ from shardwright.model.secret import Secret
 from shardwright.modes.cluster.control.proof import verify_only
 from shardwright.modes.cluster.control.run import form_and_verify
 from shardwright.server.accounts import users_of
+from shardwright.spec.load import loads
 from shardwright.spec.model import Security, UserSpec
 
 THREE = topology(3, 1)
@@ -43,3 +44,25 @@ def test_a_role_with_the_name_of_a_user_does_not_hide_that_user():
     users = users_of([b"user shop on nopass ~* +get role=shop", b"role shop ~* +@all", b"role admin ~* +@all"])
     assert list(users) == ["shop"]
     assert users["shop"].open
+
+
+def test_servers_of_two_versions_each_get_the_rules_that_they_know():
+    text = """
+name: cache
+mode: standalone
+engine: redis
+hosts: [{name: here, address: 127.0.0.1, connect: "@local"}]
+security: {password: {env: PASSWORD}}
+users: {reports: {role: readonly, password: {env: REPORTS}}}
+"""
+    security = loads(text, env={"PASSWORD": "main-4f1c9a7be2d05386", "REPORTS": "read-4f1c9a7be2d05386"})[0].security
+    of_redis = replace(THREE, product="redis")
+    cluster = servers_for(of_redis, settings=dict.fromkeys(("requirepass", "masterauth"), "main-4f1c9a7be2d05386"))
+    old, new = cluster.servers[:2]
+    old.version, new.version = "7.4.2", "8.0.2"
+    transport = cluster.transport(security.password)
+    rotation = Rotation(security, transport, transport.logging_in_with)
+    rotation.admit(of_redis.nodes)
+    assert "+vsim" not in old.users["reports"].rules
+    assert "+vsim" in new.users["reports"].rules
+    assert rotation.forecast(rotation.survey(of_redis.nodes)) == ((), ())

@@ -17,6 +17,8 @@ from shardwright.engines.version import Version
 
 DISPENSABLE = ("debug", "flushall", "flushdb", "keys", "monitor", "save", "shutdown")
 """Commands that people disable, and that shardwright, replicas and Sentinels can do without."""
+DELETE_DOCUMENTS = ("ft.drop", "ft.dropindex", "ft._dropifx", "ft._dropindexifx")
+"""With these commands, RediSearch can delete all keys of an index. No category holds them all."""
 
 
 class Role(StrEnum):
@@ -61,6 +63,11 @@ def acl_rules(
         *found.get(product, ()),
         *further,
     )
+
+
+def conditional_rules(role: Role) -> Sequence[Mapping[str, Any]]:
+    """The rows `only_if` of a role: rules that only some servers know."""
+    return tuple(_read("roles")[role.value].get("only_if", ()))
 
 
 def _without_more_than_all(patterns: Sequence[str]) -> Sequence[str]:
@@ -153,6 +160,13 @@ def first_series(product: str, rule: str) -> tuple[int, int] | None:
     return None
 
 
+def command_of(rule: str) -> str:
+    """A rule without its limit on the first argument: ``+select|0`` is ``+select``. Subcommands stay."""
+    command = rule.partition("|")[0]
+    has_subcommands = any(name.startswith(f"{command[1:].lower()}|") for name in _commands())
+    return rule if has_subcommands else command
+
+
 def names() -> tuple[str, ...]:
     """All commands and categories, as written in rules."""
     return tuple(sorted(_first_names() | _later_names()))
@@ -165,6 +179,8 @@ def allowed(rules: Iterable[str]) -> frozenset[str]:
         if rule[:1] not in ("+", "-"):
             continue
         name = rule[1:].lower()
+        if name == "@all":  # it also ends the rules for commands that no table has
+            found = frozenset()
         found = found | _named(name) if rule[0] == "+" else found - _named(name)
     return found
 

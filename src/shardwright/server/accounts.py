@@ -14,11 +14,13 @@ from shardwright.model.auth_state import DEFAULT, STRANGER
 from shardwright.model.secret import Secret
 from shardwright.model.wire import Command, Reply
 from shardwright.server.greeting_ban import is_banned, without_ban
+from shardwright.server.known_rules import KnownRules
 from shardwright.spec.model import UserSpec
 
 EVENTS = "notify-keyspace-events"
 ASKED: tuple[Command, ...] = (("ACL", "LIST"), ("CONFIG", "GET", "masteruser", "masterauth", "protected-mode", EVENTS))
 LAST_REFUSALS: Command = ("ACL", "LOG", "32")
+GUARDED: tuple[Command, ...] = (("ACL", "CAT", "admin"), ("ACL", "CAT", "dangerous"))
 _RECENT_SECONDS = 3600
 _GUARD = "shardwright:guard"
 """The user with which the guard releases a held replica. Only that process knows its password, and deletes it afterwards."""
@@ -76,6 +78,7 @@ class Accounts:
     `login_user` and `login_hash` are the user's name and the hash of the password for the primary; empty for none.
     `protected`: while the default user is open, the server rejects clients on other hosts.
     `sends_events`: it publishes keyspace events. `refusals`: see `recent_refusals`.
+    `ordinary`: see `ordinary_commands`. `known`: the rules of `cluster.yml` that it can have.
     """
 
     users: Mapping[str, User]
@@ -84,6 +87,8 @@ class Accounts:
     protected: bool = True
     sends_events: bool = False
     refusals: frozenset[tuple[str, str]] = frozenset()
+    ordinary: frozenset[str] = frozenset()
+    known: KnownRules = field(default_factory=KnownRules)
 
     def admits(self, other: Accounts) -> bool:
         """Return whether the server `other` could log in here as a replica."""
@@ -139,8 +144,18 @@ def recent_refusals(reply: Reply) -> frozenset[tuple[str, str]]:
         fields = dict(zip(texts[::2], texts[1::2], strict=False))
         seconds = fields.get("age-seconds", "").partition(".")[0]
         if fields.get("reason") == "command" and seconds.isdecimal() and int(seconds) < _RECENT_SECONDS:
-            refusals.add((fields.get("username", ""), fields.get("object", "")))
+            refusals.add((fields.get("username", ""), fields.get("object", "").lower()))
     return frozenset(refusals)
+
+
+def ordinary_commands(commands: Iterable[str], replies: Sequence[Reply]) -> frozenset[str]:
+    """Return those of the commands that are neither in @admin nor in @dangerous, by the replies to `GUARDED`."""
+    guarded: set[str] = set()
+    for reply in replies:
+        if not isinstance(reply, list):
+            return frozenset()  # any command may be in that category
+        guarded |= {name.decode("utf-8", "replace").lower() for name in reply if isinstance(name, bytes)}
+    return frozenset(commands) - guarded
 
 
 def without_stranger(users: Mapping[str, User]) -> dict[str, User]:

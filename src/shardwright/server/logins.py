@@ -19,6 +19,7 @@ from shardwright.model.wire import Command, Reply, ReplyError
 from shardwright.server import users
 from shardwright.server.accounts import User, hash_of, hashes_of, users_of
 from shardwright.server.commands import acl_set_user, config_set
+from shardwright.server.known_rules import KnownRules, read_known_rules, rule_questions
 from shardwright.server.leaked_passwords import leaked_users, login_owner, without_leak
 from shardwright.spec.model import Security, UserSpec
 
@@ -29,6 +30,16 @@ ASKED: tuple[Command, ...] = (
     ("CONFIG", "GET", "masteruser"),
     ("ROLE",),
 )
+
+
+def asked(security: Security) -> tuple[Command, ...]:
+    """The questions for `standing`."""
+    return *ASKED, *rule_questions(security)
+
+
+def known_rules(replies: Sequence[Reply], security: Security) -> KnownRules:
+    """Return which rules a server knows, from its replies to `asked`."""
+    return read_known_rules(replies[len(ASKED) :], security)
 
 
 def passwords(security: Security) -> dict[Credential, tuple[Secret, ...]]:
@@ -47,14 +58,15 @@ def valid(security: Security) -> frozenset[Credential]:
 
 
 def standing(replies: Sequence[Reply], security: Security, *, after_leak: bool = False) -> AuthState:
-    """Return which passwords and users a server has, compared with `cluster.yml`, from its replies to `ASKED`.
+    """Return which passwords and users a server has, compared with `cluster.yml`, from its replies to `asked`.
 
     With `after_leak`, the result is what it will have once its leaked passwords are replaced.
 
     Raises:
         ObservationError: ``passwords-not-told``: the server does not answer, or has no default user.
     """
-    listed = listed_users(replies if len(replies) == len(ASKED) else ())
+    listed = listed_users(replies if len(replies) >= len(ASKED) else ())
+    security = known_rules(replies, security).fit_users(security)
     written, auth, user = (_value(reply) for reply in replies[1:4])
     if after_leak:
         listed, auth = without_leak(listed, user, auth, security)
@@ -88,7 +100,7 @@ def is_previous_login(wanted: UserSpec, name: str, password: str) -> bool:
 
 def listed_users(replies: Sequence[Reply]) -> dict[str, User]:
     """Return the users by name, from replies that begin with the one to ACL LIST. Raises the error of `standing`."""
-    refused = next((r for r in replies if isinstance(r, ReplyError)), None)
+    refused = next((r for r in replies[: len(ASKED)] if isinstance(r, ReplyError)), None)
     if refused is not None or not replies:
         raise _not_told(refused.message.partition(" ")[0] if refused is not None else "no answer")
     return _users(replies[0])

@@ -9,10 +9,12 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from shardwright.engines import Version, engine_of, table
+from shardwright.engines.acl_roles import command_of
 from shardwright.engines.directives import is_newer_than_known
-from shardwright.engines.rules import check_rule, engine_rules
+from shardwright.engines.rules import check_rule, command_rules
 from shardwright.engines.settings import setting_faults
 from shardwright.errors import PlanError
+from shardwright.server.known_rules import for_file
 from shardwright.spec.memory_room import is_share
 from shardwright.spec.model import ClusterSpec
 
@@ -28,9 +30,10 @@ def rejected_lines(spec: ClusterSpec, version: Version, who: str) -> Iterator[Pl
         for problem in setting_faults(engine_of(product), version, name, value):
             text = who + f" does not accept the setting {name} {value}"
             yield PlanError("engine-lacks-setting", text, hint=problem.hint)
-    for user in (spec.security.default, *spec.security.others):
-        for rule in engine_rules(product, user.rules, with_modules=bool(spec.modules)):
-            for problem in check_rule(product, version, rule):
+    security = for_file(spec.security, product, version)
+    for user in (security.default, *security.others):
+        for rule in map(command_of, command_rules(user.rules)):
+            for problem in check_rule(product, version, rule, spec.modules):
                 text = who + f" does not accept the rule {rule} of {user.name}"
                 yield PlanError("engine-lacks-command", text, hint=problem.hint)
 

@@ -34,6 +34,7 @@ def closed(security: Security, cluster: str) -> Security:
         has_sentinels=security.has_sentinels,
         open_sentinels=security.open_sentinels,
         sidecar=security.sidecar,
+        needs=security.needs,
     )
 
 

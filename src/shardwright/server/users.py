@@ -12,12 +12,13 @@ from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import replace
 
 from shardwright.engines import quote
-from shardwright.engines.acl_roles import DISPENSABLE, Role, grants, names_databases, split_rules
+from shardwright.engines.acl_roles import DISPENSABLE, Role, grants, names_databases, split_rules, words_of
 from shardwright.model.auth_state import DEFAULT, MEMBER_PREFIX, SIDECAR, STAND_IN, STRANGER
 from shardwright.model.secret import Secret
 from shardwright.model.wire import Command
 from shardwright.server.accounts import User, hash_of, hashes_of, retired_hashes
 from shardwright.server.commands import FLUSH_ALL, acl_set_user
+from shardwright.server.known_rules import KnownRules
 from shardwright.server.stranger_user import admitting_rule, bars_own_sentinels, stranger_lines
 from shardwright.spec.model import Security, UserSpec
 
@@ -153,7 +154,11 @@ def member_lines(security: Security, running: Collection[Users]) -> list[str]:
         if not listed or any(one.open for one in listed):
             continue
         hashes = sorted(frozenset.intersection(*(one.hashes for one in listed)))
-        by_name[user.name] = _line(replace(user, hashes=tuple(map(Secret, hashes)), retired=None, also_retired=()))
+        # These lines go into the old files, whose servers may lack a module or a command of the new ones.
+        common = frozenset.intersection(*(frozenset(words_of(split_rules(one.rules.lower()))) for one in listed))
+        rules = KnownRules(frozenset(need.rule.lower() for need in security.needs) - common).fit(user.rules)
+        in_file = replace(user, rules=rules, hashes=tuple(map(Secret, hashes)), retired=None, also_retired=())
+        by_name[user.name] = _line(in_file)
     return [*by_name.values()]
 
 

@@ -276,6 +276,7 @@ def _spec(made: Draft, secrets: Mapping[str, Secret], named: tuple[UserSpec, ...
             needs_stand_in=needs_stand_in,
             sidecar=sidecars.user_of(made),
             trusted_network=security.trusted_network,
+            needs=users.rule_needs(made),
         ),
         service_manager=ServiceManager(at["service_manager"]),
         transport=Transport(at["transport"]),

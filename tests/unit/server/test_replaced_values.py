@@ -12,7 +12,7 @@ from shardwright.engines import Version, table
 from shardwright.members.replaced.live_servers import LiveServer, effects_of
 from shardwright.members.replaced.replaced_rights import replaced_rights
 from shardwright.members.replaced.replaced_settings import replaced_settings
-from shardwright.members.security.refused_config import refused_config
+from shardwright.members.security.refused_commands import refused_commands
 from shardwright.model.endpoint import NodeId
 from shardwright.model.plan import Configure, Failover, Replicate, Restart
 from shardwright.model.seat import Seat
@@ -254,5 +254,6 @@ def refusal(command, user="shop", age="1.5"):
 )
 def test_an_application_that_may_not_configure_is_told_the_line(log, sends_events, is_named):
     accounts = Accounts({}, sends_events=sends_events, refusals=recent_refusals(log))
-    findings = [*refused_config(dict.fromkeys(SEATS, accounts), spec_of(SHOP).security)]
+    findings = refused_commands(dict.fromkeys(SEATS, accounts), spec_of(SHOP).security)
+    findings = [finding for finding in findings if finding.code == "config-refused"]
     assert [line_of(finding) for finding in findings] == [f'{EVENTS}: "Egx"'] * is_named

@@ -11,6 +11,7 @@ from shardwright.model.security_steps import LimitUsers, SetUsers
 from shardwright.model.slot_steps import MigrateSlots
 from shardwright.server.accounts import User
 from shardwright.server.deployed_file import DeployedFile
+from shardwright.server.known_rules import KnownRules
 
 
 @dataclass(frozen=True, slots=True)
@@ -22,6 +23,7 @@ class LiveServer:
     settings: Mapping[str, str]
     users: Mapping[str, User]
     file: DeployedFile | None = None
+    known: KnownRules = field(default_factory=KnownRules)
 
 
 @dataclass

@@ -8,6 +8,7 @@ from __future__ import annotations
 import json
 import re
 from collections.abc import Iterator, Mapping
+from dataclasses import replace
 
 from shardwright.engines.acl_roles import Role, grants, names_databases
 from shardwright.members.replaced.live_servers import Effects, LiveServer, is_exception
@@ -37,7 +38,8 @@ def replaced_rights(security: Security, servers: Mapping[Seat, LiveServer], effe
     findings = []
     for (name, rules, cause), seats in places.items():
         if name in declared:
-            findings.append(_other_rights(declared[name], rules, cause, seats, security))
+            user = replace(declared[name], rules=servers[seats[0]].known.fit(declared[name].rules))
+            findings.append(_other_rights(user, rules, cause, seats, security))
         else:
             findings.append(_lost_user(servers[seats[0]].users[name], cause, seats, security))
     return findings
@@ -45,7 +47,7 @@ def replaced_rights(security: Security, servers: Mapping[Seat, LiveServer], effe
 
 def rights_change(user: UserSpec, server: LiveServer) -> str:
     """What a deploy does to this user of a server, in words; empty if nothing, or if the server lists no users."""
-    wanted, live = _wanted(user), _rules(server.users, user.name)
+    wanted, live = _fitted(_wanted(user), server), _rules(server.users, user.name)
     if not server.users or _same(wanted, live):
         return ""
     if wanted is None:
@@ -60,14 +62,16 @@ def _changed_by_hand(
         return
     in_file = server.file.users if server.file is not None else None
     for name in sorted({*server.users, *declared}):
-        wanted, live = _wanted(declared.get(name)), _rules(server.users, name)
+        declared_rules = _wanted(declared.get(name))
+        wanted, live = _fitted(declared_rules, server), _rules(server.users, name)
         if name.startswith(MEMBER_PREFIX) or _same(wanted, live):
             continue
-        if in_file is not None and _same(_rules(in_file, name), live):
+        written = None if in_file is None else _fitted(_rules(in_file, name), server)
+        if in_file is not None and _same(written, live):
             continue  # an earlier cluster.yml has asked for it
         # Under a file that is up to date, only ACL SETUSER explains the rights. Otherwise, an earlier `apply` may do so.
-        is_up_to_date = in_file is not None and _same(wanted, _rules(in_file, name))
-        peers = [_same(wanted, _rules(peer.users, name)) for peer in servers.values()]
+        is_up_to_date = in_file is not None and _same(wanted, written)
+        peers = [_same(_fitted(declared_rules, peer), _rules(peer.users, name)) for peer in servers.values()]
         if name not in declared or is_up_to_date or is_exception(peers):
             yield name
 
@@ -78,6 +82,10 @@ def _rules(users: Mapping[str, User], name: str) -> Rules:
 
 def _wanted(user: UserSpec | None) -> Rules:
     return " ".join(user.rules) if user is not None and user.enabled else None
+
+
+def _fitted(rules: Rules, server: LiveServer) -> Rules:
+    return None if rules is None else server.known.fit_text(rules)
 
 
 def _same(one: Rules, other: Rules) -> bool:

@@ -9,10 +9,12 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
+from functools import reduce
 from ipaddress import ip_address
+from operator import or_
 
 from shardwright.engines.acl_roles import Role, grants
-from shardwright.members.security.refused_config import refused_config
+from shardwright.members.security.refused_commands import refused_commands
 from shardwright.members.security.wide_rights import function_writers
 from shardwright.model.auth_state import DEFAULT, SIDECAR, STAND_IN, identity_in
 from shardwright.model.endpoint import host_port
@@ -20,6 +22,7 @@ from shardwright.model.option_words import ENVIRONMENT
 from shardwright.model.report import Finding, Severity
 from shardwright.model.seat import Seat
 from shardwright.server.accounts import Accounts, User, hashes_of, retired_hashes
+from shardwright.server.known_rules import KnownRules
 from shardwright.spec.model import Security, UserSpec
 
 Told = Mapping[Seat, Accounts]
@@ -49,7 +52,7 @@ def user_findings(
     yield from administrators(told, named)
     yield from _further(told, named)
     yield from function_writers(security)
-    yield from refused_config(told, security)
+    yield from refused_commands(told, security)
 
 
 def unread(answering: Iterable[Seat], told: Collection[Seat], security: Security) -> Iterator[Finding]:
@@ -102,8 +105,10 @@ def _refused(shards: Iterable[Sequence[Seat]], told: Told, unlike: Collection[Se
 def _differing(told: Told, security: Security) -> Iterator[Finding]:
     """It is an error only for users and passwords of `cluster.yml`. A reverted edit leaves others on some servers."""
     named = {user.name: user for user in (security.default, *security.others, *security.member_users)}
+    # In the middle of an upgrade, only some servers can have the rules for new commands.
+    known = reduce(or_, (accounts.known for accounts in told.values()), KnownRules())
     for name in sorted({name for accounts in told.values() for name in accounts.users}):
-        users = {seat: accounts.users.get(name) for seat, accounts in told.items()}
+        users = {seat: _fitted(accounts.users.get(name), known) for seat, accounts in told.items()}
         found = {seat: _compared(user) for seat, user in users.items()}
         usual, _ = Counter(found.values()).most_common(1)[0]
         others = sorted(seat.name for seat, user in found.items() if user != usual)
@@ -117,6 +122,10 @@ def _differing(told: Told, security: Security) -> Iterator[Finding]:
         )
         severity = Severity.ERROR if is_error else Severity.WARNING
         yield Finding("users-differ", severity, ", ".join(others), message, hint)
+
+
+def _fitted(user: User | None, known: KnownRules) -> User | None:
+    return None if user is None else replace(user, rules=known.fit_text(user.rules))
 
 
 def _differ_in_named_parts(users: Iterable[User | None], wanted: UserSpec) -> bool:

@@ -13,6 +13,7 @@ from shardwright.model.process import Home
 from shardwright.model.servers import Servers, defaults_on
 from shardwright.rendering import render
 from shardwright.server import file_quoting, users
+from shardwright.server.known_rules import for_file, need_lines
 from shardwright.server.modules import load_lines
 from shardwright.spec.model import ClusterSpec, Mode
 from shardwright.spec.model.listeners import SOCKET_SETTINGS
@@ -53,7 +54,12 @@ def server_configuration(spec: ClusterSpec, servers: Servers, home: Home) -> str
         return config_line(engine, versions, name, value)
 
     # Until the version is known, the file must suit the oldest one that may come.
-    directives = table(engine.product, Version.parse(home.version) if home.version else versions.low)
+    version = Version.parse(home.version) if home.version else versions.low
+    directives = table(engine.product, version)
+    if spec.kubernetes is None:
+        user_lines = [*users.lines(for_file(security, engine.product, version))]
+    else:  # pods with different images and modules share this file
+        user_lines = [*users.lines(security), *need_lines(security.needs)]
 
     # A server that listens on all addresses gets the address to announce on its host.
     own_address = home.address if _is_ip(home.address) and not ip_address(home.address).is_unspecified else ""
@@ -84,7 +90,7 @@ def server_configuration(spec: ClusterSpec, servers: Servers, home: Home) -> str
         "password": password.reveal() if password is not None else "",
         "replication_user": replication.user if replication is not None and replication.user != DEFAULT else "",
         "replication_password": replication.password.reveal() if replication is not None else "",
-        "users": [*users.lines(security)],
+        "users": user_lines,
         "modules": [*load_lines(spec.modules)],
         "live": servers.live,
         "settings": tuple(settings.items()),

@@ -44,6 +44,7 @@ from shardwright.platforms.kubernetes.pod_names import (
 from shardwright.platforms.kubernetes.static_volumes import StaticVolume, static_volumes
 from shardwright.rendering import render
 from shardwright.server.appendonly import with_appendonly
+from shardwright.server.known_rules import NEED
 from shardwright.server.running_settings import SECRETS
 from shardwright.server.users import UserLines, with_users
 from shardwright.spec.checks.kubernetes import service_domain
@@ -246,7 +247,7 @@ def _configuration(spec: ClusterSpec, server: Process) -> tuple[list[str], list[
     # The login of an open cluster's replicas is public, and its pods would have to restart to mount a Secret.
     if server.needs.watchers is None and not spec.identified("").security.restricts:
         return lines, []
-    secret = [line for line in lines if line.partition(" ")[0] in SECRETS]
+    secret = [line for line in lines if line.partition(" ")[0] in SECRETS or line.startswith(NEED)]
     return [line for line in lines if line not in secret], secret
 
 

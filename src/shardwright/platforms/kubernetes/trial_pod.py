@@ -73,7 +73,7 @@ def trial_set(spec: ClusterSpec, stateful_set: str) -> dict[str, Any]:
     deploy has no right to create pods directly.
     """
     whole = load_own(stateful_set)
-    script = trial_script(f"{engine_of(spec.engine.product.value).product}-server", spec.modules)
+    script = trial_script(f"{engine_of(spec.engine.product.value).product}-server", spec.modules, spec.security.needs)
     # The container ends after the trial, with the result as its termination message.
     wrapper = f'{{ mkdir -p /tmp/trial && sh -c "$1" sh /tmp/trial && echo {LOADED}; }} >/dev/termination-log 2>&1'
     fields = {

@@ -39,7 +39,7 @@ def check(draft: Draft) -> None:
 
 def section_of(draft: Draft) -> tuple[Module, ...]:
     """The modules of a draft without problems, in the order in which servers load them."""
-    return tuple(_module(draft, section) for section in _sections(draft))
+    return tuple(_module(draft, section) for section in _sections(draft) if section.path or section.name in KNOWN)
 
 
 def _sections(draft: Draft) -> list[ModuleSection]:

@@ -6,13 +6,16 @@ Reads passwords like `checks.security`, and opens no connections.
 from __future__ import annotations
 
 import re
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 
 from shardwright.engines import Role, VersionRange, engine_of
-from shardwright.engines.acl_roles import acl_rules, allowed, grants, split_rules
-from shardwright.engines.rules import UNCHECKED, check_rule, engine_rules
+from shardwright.engines.acl_roles import acl_rules, allowed, command_of, grants, split_rules
+from shardwright.engines.module_rules import need_of, role_needs
+from shardwright.engines.rules import UNCHECKED, check_rule, command_rules
 from shardwright.model.auth_state import DEFAULT
+from shardwright.model.rule_need import RuleNeed
 from shardwright.model.secret import Secret
+from shardwright.spec.checks import modules
 from shardwright.spec.checks.draft import Draft
 from shardwright.spec.checks.security import FIELDS, is_given, passwords, read_hashes
 from shardwright.spec.model import UserSpec
@@ -50,6 +53,38 @@ def check(draft: Draft, env: Mapping[str, str] | None, default: Mapping[str, Sec
     return users
 
 
+def rule_needs(draft: Draft) -> tuple[RuleNeed, ...]:
+    """The rules that not all servers know, in a draft without problems."""
+    engine = draft.get("engine", EngineSection)
+    assert engine is not None
+    product, loaded = engine_of(engine.product).product, modules.section_of(draft)
+    needs: dict[str, RuleNeed] = {}
+    written = [*draft.denials]
+    for section in (draft.sections.get("users") or {}).values():
+        needs |= {need.rule: need for need in _of_role(draft, section)}
+        written += command_rules((*split_rules(section.acl), *section.rules))
+    for rule in written:  # a user who names a command knows better than a role which servers have it
+        if need := need_of(product, rule, loaded):
+            needs[rule] = need
+    return tuple(needs.values())
+
+
+def _of_role(draft: Draft, section: UserSection) -> Sequence[RuleNeed]:
+    """What the role adds on some servers, apart from what the user's own rules decide."""
+    engine = draft.get("engine", EngineSection)
+    if engine is None or section.acl:
+        return ()
+    product, versions = engine_of(engine.product).product, VersionRange.parse(engine.version)
+    decided = {rule[1:] for rule in (*section.rules, *draft.denials)}
+    needs = []
+    for need in role_needs(Role(section.role), product, versions, modules.section_of(draft)):
+        # Servers don't count these reads among @read, so that rule would not take them away.
+        is_unwanted_read = need.rule.startswith("+") and "-@read" in section.rules
+        if need.rule[1:] not in decided and not is_unwanted_read:
+            needs.append(need)
+    return needs
+
+
 def is_user_name(name: str) -> bool:
     """Whether `cluster.yml` accepts this name for a user."""
     return _NAME.fullmatch(name) is not None
@@ -79,7 +114,8 @@ def _user(draft: Draft, name: str, section: UserSection, env: Mapping[str, str] 
     links = (LINKS,) if name == DEFAULT and role is not Role.NONE else ()
     is_client = name == DEFAULT or role in (Role.APP, Role.READONLY)
     further = (*section.rules, *(draft.denials if is_client else ()), *links)
-    rules = acl_rules(role, product, section.keys, section.channels, further)
+    of_role = (need.rule for need in _of_role(draft, section))
+    rules = acl_rules(role, product, section.keys, section.channels, (*of_role, *further))
     if section.acl:
         rules = (*split_rules(section.acl), *further)
     if name == DEFAULT and role is Role.NONE:
@@ -102,15 +138,16 @@ def _needs_only_hashes(section: UserSection) -> bool:
 
 
 def _rules(draft: Draft, name: str, section: UserSection, product: str, versions: VersionRange) -> None:
-    """Checks that the engine has the commands and categories in the rules of a user."""
+    """Checks that the engine or a module has the commands and categories in the rules of a user."""
     at = ("users", name)
     if section.acl and (section.keys is not None or section.channels is not None):
         hint = "write the patterns into acl, such as  ~shop:* &shop:*"
         draft.refuse("rule-malformed", (*at, "acl"), "acl beside keys or channels", "one of them", hint)
-    own = engine_rules(product, split_rules(section.acl), with_modules=bool(draft.sections.get("modules")))
+    own = map(command_of, command_rules(split_rules(section.acl)))
+    loaded = modules.section_of(draft)
     places = [((*at, "rules", index), rule) for index, rule in enumerate(section.rules)]
     for place, rule in (*places, *(((*at, "acl"), rule) for rule in own)):
-        for problem in check_rule(product, versions, rule):
+        for problem in check_rule(product, versions, rule, loaded):
             add = draft.warn if problem.code == UNCHECKED else draft.refuse
             add(problem.code, place, problem.found, problem.wanted, problem.hint)
 

@@ -17,6 +17,7 @@ from shardwright.model.auth_state import DEFAULT, MEMBER_PREFIX, NO_PASSWORD, ST
 from shardwright.model.backup_place import Place
 from shardwright.model.login import Login
 from shardwright.model.masking import MASK
+from shardwright.model.rule_need import RuleNeed
 from shardwright.model.secret import Secret
 from shardwright.model.server_modules import Module
 from shardwright.spec.memory_room import HostMemory
@@ -278,6 +279,7 @@ class Security:
     `sidecar`: the user of `server.sidecar_user`, if sidecars need it. It has no password until a run has found that.
     `ends_sidecar`: this run gives all sidecars their login, so it may turn off that user if they no longer need it.
     `trusted_network`: the user says that the network lets only members reach the cluster bus.
+    `needs`: the rules of `users` and `denials` that not all servers know: see `server.known_rules`.
     """
 
     password: Secret | None = None
@@ -296,6 +298,7 @@ class Security:
     sidecar: UserSpec | None = None
     ends_sidecar: bool = False
     trusted_network: bool = False
+    needs: tuple[RuleNeed, ...] = ()
 
     @property
     def default(self) -> UserSpec:

@@ -48,7 +48,7 @@ def rule(text: str) -> str:
 
     Errors show a rule only if it can't be a password.
     """
-    if re.fullmatch(r"[+-](@[a-z]+|[a-z][a-z0-9_-]*(\|[a-z0-9-]+)?)", text, re.IGNORECASE):
+    if re.fullmatch(r"[+-](@[a-z][a-z0-9_-]*|[a-z][a-z0-9_.-]*(\|[a-z0-9-]+)?)", text, re.IGNORECASE):
         return text.lower()
     if text[:1] in ("~", "%", "&"):
         field = "channels" if text[0] == "&" else "keys"

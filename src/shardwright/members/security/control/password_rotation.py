@@ -56,11 +56,13 @@ from shardwright.model.security_steps import (
 from shardwright.model.wire import Silence
 from shardwright.ports import TIMEOUT, Answer, Command, Reply, ReplyError, RequireLock, Transport, no_lock
 from shardwright.server.error_replies import lacks_right
+from shardwright.server.known_rules import mistaken_rules
 from shardwright.server.leaked_passwords import closed_commands, password_of, swap_commands
 from shardwright.server.logins import (
-    ASKED,
     accepted,
     admit_commands,
+    asked,
+    known_rules,
     limit_commands,
     listed_users,
     passwords,
@@ -156,7 +158,7 @@ class Rotation:
         seats: Iterable[Seat],
         *,
         anew: bool = False,
-        questions: Sequence[Command] = ASKED,
+        questions: Sequence[Command] = (),
         read: Callable[[Sequence[Reply], Security], AuthState] = standing,
     ) -> Survey:
         """Ask every server for its users, with the first login that works and has the rights for it.
@@ -175,8 +177,8 @@ class Rotation:
             if login in former:
                 left = dict.fromkeys(seat for seat in left if seat in limited)
             known = login == self.security.login and not anew
-            asked = dict.fromkeys(left, questions)
-            answers = self.main.ask(asked, timeout=TIMEOUT) if known else self.ask_as(login, asked)
+            requests = dict.fromkeys(left, questions or asked(self.security))
+            answers = self.main.ask(requests, timeout=TIMEOUT) if known else self.ask_as(login, requests)
             for seat, answer in answers.items():
                 said = [] if isinstance(answer, Silence) else answer
                 try:
@@ -283,6 +285,7 @@ class Rotation:
         """Survey the servers, and raise the errors that `admit` raises before it changes anything."""
         everyone = tuple(seats)
         found = self.survey(everyone)
+        self.refuse_unknown_rules(found)
         if not self.security.has_logins:
             return found
         if found.refusing:
@@ -343,6 +346,16 @@ class Rotation:
         hazard = Hazard(HazardKind.OPENS_FOREIGN_DATA, strangers[0].name, text)
         if refusal := missing_consent([hazard], self.allowed, "the plan"):
             raise refusal
+
+    def refuse_unknown_rules(self, found: Survey) -> None:
+        """Refuse a rule whose name a server lacks, although it has the version and the modules for that rule.
+
+        Raises:
+            PlanError: ``engine-lacks-command``.
+        """
+        for seat, replies in sorted(found.replies.items()):
+            if refusal := mistaken_rules(seat.name, known_rules(replies, self.security), self.security):
+                raise refusal
 
     def refuse_left_out(self, found: Survey) -> None:
         """Refuse a change that would lock out the hosts that this run leaves out.
@@ -475,7 +488,7 @@ class Rotation:
             return self.send_swaps(found)
         for login in dict.fromkeys(found.entered[step.node] for step in phase.steps):
             steps = [step for step in phase.steps if found.entered[step.node] == login]
-            batches = {step.node: self._commands(step, found.standings[step.node]) for step in steps}
+            batches = {step.node: self._commands(step, found) for step in steps}
             for answer in self.ask_as(login, batches).values():
                 replies = [] if isinstance(answer, Silence) else answer
                 errors = [r.message for r in replies if isinstance(r, ReplyError)]
@@ -500,20 +513,22 @@ class Rotation:
                 )
         return next(filter(None, map(_first_error, answers.values())), "")
 
-    def _commands(self, step: Step, now: AuthState) -> tuple[Command, ...]:
+    def _commands(self, step: Step, found: Survey) -> tuple[Command, ...]:
+        now = found.standings[step.node]
+        security = known_rules(found.replies[step.node], self.security).fit_users(self.security)
         match step:
             case AdmitPassword():
-                return admit_commands(self.security)
+                return admit_commands(security)
             case UsePassword(user=user):
-                return use_commands(self.security, user)
+                return use_commands(security, user)
             case RenewLogin(owner=owner):
-                return renew_commands(password_of(owner, self.security))
+                return renew_commands(password_of(owner, security))
             case RetirePassword():
-                return retire_commands(self.security, now)
+                return retire_commands(security, now)
             case SetUsers(users=names):
-                return *set_commands(self.security, names, is_open=now.open), *role_resets(names, now)
+                return *set_commands(security, names, is_open=now.open), *role_resets(names, now)
             case LimitUsers():
-                return limit_commands(self.security, now)
+                return limit_commands(security, now)
             case _:
                 raise ValueError(f"a {type(step).__name__} is no step of a rotation")
 

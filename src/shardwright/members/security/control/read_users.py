@@ -16,19 +16,47 @@ from shardwright.model.report import Finding, Severity
 from shardwright.model.seat import Seat
 from shardwright.model.wire import Silence
 from shardwright.ports import TIMEOUT, Transport
-from shardwright.server.accounts import ASKED, LAST_REFUSALS, Accounts, hash_of, read_accounts, recent_refusals
+from shardwright.server.accounts import (
+    ASKED,
+    GUARDED,
+    LAST_REFUSALS,
+    Accounts,
+    hash_of,
+    ordinary_commands,
+    read_accounts,
+    recent_refusals,
+)
+from shardwright.server.known_rules import read_known_rules, rule_questions
+from shardwright.spec.model import Security
 
 
 def read_users(
-    transport: Transport, seats: Iterable[Seat], *, timeout: float = TIMEOUT, refusals: bool = False
+    transport: Transport,
+    seats: Iterable[Seat],
+    security: Security | None = None,
+    *,
+    timeout: float = TIMEOUT,
+    refusals: bool = False,
 ) -> dict[Seat, Accounts]:
-    """The accounts of all servers that report them. With `refusals`, it reads those in the same round trip."""
-    questions = (*ASKED, LAST_REFUSALS) if refusals else ASKED
+    """The accounts of all servers that report them.
+
+    With `security`, it reads which of its rules each server knows. With `refusals`, it reads those, too.
+    """
+    security = security or Security()
+    about_rules = rule_questions(security)
+    questions = (*ASKED, *about_rules, *([LAST_REFUSALS] if refusals else []))
     told = {}
     for seat, answer in transport.ask(dict.fromkeys(seats, questions), timeout=timeout).items():
         if isinstance(answer, Silence) or (accounts := read_accounts(answer[: len(ASKED)])) is None:
             continue
-        told[seat] = replace(accounts, refusals=recent_refusals(answer[-1])) if refusals else accounts
+        known = read_known_rules(answer[len(ASKED) : len(ASKED) + len(about_rules)], security)
+        told[seat] = replace(accounts, known=known, refusals=recent_refusals(answer[-1]) if refusals else frozenset())
+    # Only a server knows the categories of its modules' commands, and of those that are newer than our tables.
+    if refusing := [seat for seat, accounts in told.items() if accounts.refusals]:
+        for seat, answer in transport.ask(dict.fromkeys(refusing, GUARDED), timeout=timeout).items():
+            if not isinstance(answer, Silence):
+                commands = (command for _, command in told[seat].refusals)
+                told[seat] = replace(told[seat], ordinary=ordinary_commands(commands, answer))
     return told
 
 

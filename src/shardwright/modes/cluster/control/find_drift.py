@@ -43,7 +43,7 @@ def find_drift(topology: Topology, context: RunContext, hosts: HostDrift | None 
     fitted = keep_observed_shards(topology, merge_views(observation, topology.spares))
     state = merge_views(observation, fitted.spares)
     state = replace(state, nodes={seat: node for seat, node in state.nodes.items() if not seat.redirects})
-    told = read_users(transport, state.nodes)
+    told = read_users(transport, state.nodes, context.security)
     standings, wanted = _standings(state, context), valid(context.security)
     differing = with_other_password(told, context.security.replication)
     rows = find_differences(

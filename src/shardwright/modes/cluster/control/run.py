@@ -93,6 +93,7 @@ def preview_plan(topology: Topology, context: RunContext, new: NewProcesses | No
         return _foreseen(topology, context, context.transport, new)
     found = rotation.survey(topology.living)
     rotation.refuse_strangers(found)
+    rotation.refuse_unknown_rules(found)
     if found.refusing and rotation.security.closed:
         raise refused(found.refusing, rotation.security)
     if found.open:

@@ -30,7 +30,7 @@ def check_passwords(
 
     With `old_passwords`, it also tries the previous and retired ones. Servers log the refused logins.
     """
-    told = read_users(context.transport, state.servers, refusals=bool(context.security.users))
+    told = read_users(context.transport, state.servers, context.security, refusals=bool(context.security.users))
     rotation = context.rotation
     unlike = () if topology.standalone else with_other_password(told, context.security.replication)
     yield from user_findings([topology.nodes], told, context.security, unlike=unlike)

@@ -162,6 +162,7 @@ def forecast(topology: Topology, context: RunContext) -> Forecast:
         return Forecast(context)
     servers = rotation.survey(topology.all_servers)
     rotation.refuse_strangers(servers)
+    rotation.refuse_unknown_rules(servers)
     if servers.open:
         context = context.with_open_servers()
     if sent_login(rotation.security) is None:

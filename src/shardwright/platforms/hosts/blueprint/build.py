@@ -113,6 +113,7 @@ def blueprint(
         ca=site.paths.ca if certificates is not None else "",
         layout=site.layout,
         modules=spec.modules,
+        rule_needs=spec.security.needs,
         dh_parameters=spec.dh_parameters,
         listeners=listeners,
         socket_group=spec.setting("unixsocketgroup", ""),

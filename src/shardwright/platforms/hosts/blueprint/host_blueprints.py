@@ -73,8 +73,9 @@ class HostBlueprints:
         The files follow the installed engine, not the wanted one: that reads them if a server restarts now.
         """
         installed = state.installed_version(engine_of(self._spec.engine.product.value).product)
-        # Only the zone's line depends on the version, and that of the bundle is the default. This spares a rendering.
-        version = str(installed) if installed is not None and host.zone else ""
+        # Few lines depend on the version, and that of the bundle is the default. This spares a rendering.
+        depends_on_version = bool(host.zone or self._spec.security.needs)
+        version = str(installed) if installed is not None and depends_on_version else ""
         if self._bundle is not None and version == self._bundle.version:
             version = ""
         traits = _Traits(bool(state.selinux), allows_user_namespaces(state), not forbids_huge_pages(state), version)

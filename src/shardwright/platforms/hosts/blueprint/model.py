@@ -11,6 +11,7 @@ from posixpath import normpath
 
 from shardwright.model.endpoint import Endpoint
 from shardwright.model.process import SERVER, Needs, Reloads, beside
+from shardwright.model.rule_need import RuleNeed
 from shardwright.model.seat import Seat
 from shardwright.model.server_modules import Module
 from shardwright.platforms.hosts.firewall.rules import Rules
@@ -228,6 +229,7 @@ class Blueprint:
         sidecars: the processes that only accompany the servers, such as exporters.
         programs: paths of the programs that the sidecars need.
         modules: the modules that the servers load.
+        rule_needs: see `Security.needs`.
         dh_parameters: see `ClusterSpec.dh_parameters`.
         guard: path of the guard script. After the files are written and before the servers start, run ``guard adopt
             PORT...``: it marks new data directories, and fails if the data of a marked one is gone.
@@ -266,6 +268,7 @@ class Blueprint:
     unfiltered: str = ""
     linked_hosts: tuple[tuple[str, tuple[str, ...]], ...] = ()
     modules: tuple[Module, ...] = ()
+    rule_needs: tuple[RuleNeed, ...] = ()
     dh_parameters: str = ""
     listeners: tuple[Listener, ...] = ()
     socket_group: str = ""

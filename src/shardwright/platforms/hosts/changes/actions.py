@@ -135,6 +135,14 @@ class ReplaceUsers:
 
 
 @dataclass(frozen=True, slots=True)
+class DropRules:
+    """Remove these ACL rules from the users of an existing configuration. The content of `file` is not used."""
+
+    file: File
+    rules: tuple[str, ...]
+
+
+@dataclass(frozen=True, slots=True)
 class Relabel:
     """Give files and directories the SELinux labels that the host's policy names for their paths."""
 
@@ -194,6 +202,7 @@ Action = (
     | RenameMark
     | RetireFiles
     | ReplaceUsers
+    | DropRules
     | Relabel
     | ReloadManager
     | Remove

@@ -25,4 +25,5 @@ def trial_words(blueprint: Blueprint) -> tuple[str, ...]:
     service = unit.content.partition("[Service]")[2].partition("[Install]")[0] if unit else ""
     sandbox = "\n".join(line for line in service.splitlines() if not _NOT_SANDBOX.match(line))
     user = blueprint.user.name if blueprint.user else ""
-    return "try_modules", user, trial_script(blueprint.engine.server, blueprint.modules), sandbox, HINT
+    script = trial_script(blueprint.engine.server, blueprint.modules, blueprint.rule_needs)
+    return "try_modules", user, script, sandbox, HINT

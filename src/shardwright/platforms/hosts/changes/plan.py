@@ -17,6 +17,9 @@ from dataclasses import dataclass, field, replace
 from enum import StrEnum
 
 from shardwright.engines import Version, VersionRange, engine_of, identify_binary
+from shardwright.engines.acl_roles import split_rules
+from shardwright.engines.module_rules import is_too_new
+from shardwright.engines.rules import command_rules
 from shardwright.errors import ObservationError
 from shardwright.platforms.guard_header import NEWER
 from shardwright.platforms.hosts.blueprint.model import (
@@ -26,6 +29,7 @@ from shardwright.platforms.hosts.blueprint.model import (
     File,
     Instance,
     PackageSource,
+    ProgramSource,
 )
 from shardwright.platforms.hosts.blueprint.sidecars import install_sidecars, sidecar_services
 from shardwright.platforms.hosts.changes import retired_files
@@ -33,6 +37,7 @@ from shardwright.platforms.hosts.changes.actions import (
     AcceptMove,
     Action,
     CreateUser,
+    DropRules,
     EnableInstances,
     InstallBundle,
     InstallNfsClient,
@@ -60,7 +65,7 @@ from shardwright.platforms.hosts.state.marks import former_name
 from shardwright.platforms.hosts.state.model import HostState, PathState
 from shardwright.platforms.hosts.state.named_paths import rotation_files, unprepared_paths
 from shardwright.platforms.hosts.state.neighbours import neighbour_units
-from shardwright.platforms.hosts.state.offers import install_text
+from shardwright.platforms.hosts.state.offers import coming_version, install_text
 from shardwright.platforms.hosts.state.running_instances import has_left, is_running, server_process, sha256_of
 from shardwright.platforms.hosts.state.system_programs import nfs_client_package, system_packages
 from shardwright.platforms.hosts.storage.pending_mounts import is_listed, is_mounted, remount_warnings
@@ -149,6 +154,7 @@ def changes(
         warnings.append((NEWER, newer.warning))
     diskless = awaiting_disk(blueprint, state, given_up)
     found = [
+        *_before_older_engine(blueprint, state),
         *engine_changes(blueprint, state),
         *_tools(blueprint, state),
         *_mounts(blueprint, state),
@@ -246,6 +252,29 @@ def engine_changes(blueprint: Blueprint, state: HostState) -> Iterator[Change]:
         has_bundle = _has_bundle(blueprint, engine.source, state)
         if not has_bundle or not engine_fits(blueprint, state):
             yield Change(Stage.ENGINE, f"install the bundle {engine.source.target}", InstallBundle())
+
+
+def _before_older_engine(blueprint: Blueprint, state: HostState) -> Iterator[Change]:
+    """Files are written after the installation. In between, an older engine must still start with the old ones."""
+    engine = blueprint.engine
+    installed = state.installed_version(engine.product)
+    if installed is None or isinstance(engine.source, ProgramSource):
+        return
+    if isinstance(engine.source, BundleSource):
+        coming = Version.parse(engine.source.version) if engine.source.version else installed
+    elif (versions := VersionRange.parse(engine.versions)).contains(installed):
+        return
+    else:
+        coming = coming_version(state) or versions.low
+    if coming.series >= installed.series:
+        return
+    files = {file.path: file for file in blueprint.files}
+    for server in blueprint.servers:
+        lines = [line for line in state.config_of(server.name).splitlines() if line.startswith("user ")]
+        rules = command_rules(rule for line in lines for rule in split_rules(line)[2:])
+        if lacked := sorted({rule for rule in rules if is_too_new(engine.product, coming, rule)}):
+            text = f"remove the rules that the older engine lacks from {server.config}"
+            yield Change(Stage.ENGINE, text, DropRules(files[server.config], tuple(lacked)))
 
 
 def _tools(blueprint: Blueprint, state: HostState) -> Iterator[Change]:

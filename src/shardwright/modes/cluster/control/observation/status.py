@@ -53,6 +53,6 @@ def look_logged_in(topology: Topology, context: RunContext) -> tuple[Topology, C
 
 def user_findings(topology: Topology, state: ClusterState, context: RunContext) -> list[Finding]:
     """Findings about users, and about replicas that would log in to a new primary with a wrong password."""
-    told = read_users(context.transport, state.nodes, refusals=bool(context.security.users))
+    told = read_users(context.transport, state.nodes, context.security, refusals=bool(context.security.users))
     differing = with_other_password(told, context.security.replication)
     return [*users(topology, state, told, context.security, unlike=differing)]

@@ -1,0 +1,128 @@
+"""Roles and rules with vector sets and modules, through upgrades and rollbacks. Real clients and restarts judge them."""
+
+import json
+import re
+from contextlib import closing
+
+import pytest
+import redis
+from tests.kit.engines.modules import build_module, redisearch
+from tests.kit.engines.releases import of_conda, release_or_skip
+from tests.kit.projects.environments import NEXT, client
+from tests.kit.projects.local_cluster import STANDALONE, claimed
+
+pytestmark = [pytest.mark.engine, pytest.mark.independent, pytest.mark.timeout(900)]
+
+RESTARTS = ("--allow", "restarts-without-replica")
+
+
+@pytest.fixture
+def local(tmp_path):
+    with claimed(tmp_path) as deployment:
+        (tmp_path / "shop.password").touch(0o600)
+        (tmp_path / "shop.password").write_text(NEXT)
+        yield deployment
+
+
+def write(local, user, *, server=None, modules=""):
+    spec = STANDALONE.format(name=local.name, port=local.ports[0])
+    if server is not None:
+        spec = spec.replace("engine: bundled", f"engine: {{product: redis, program: {server}}}")
+    local.write(f"{spec}modules: [{modules}]\nusers:\n  shop: {{password: {{file: shop.password}}, {user}}}\n")
+
+
+def run(local, verb, *options):
+    result = local.shardwright(verb, ".", *options)
+    assert result.code == 0, result
+    return result
+
+
+def as_operator(local, *command):
+    with closing(client("127.0.0.1", local.ports[0])) as server:
+        return server.execute_command(*command)
+
+
+def as_shop(local, *command):
+    with closing(redis.Redis("127.0.0.1", local.ports[0], username="shop", password=NEXT)) as server:
+        return server.execute_command(*command)
+
+
+def users_in_files(local):
+    files = (local.directory / "base").rglob(f"{local.ports[0]}.conf")
+    return [line for file in files for line in file.read_text().splitlines() if line.startswith("user shop ")]
+
+
+def test_readonly_reads_vector_sets_after_an_upgrade(local):
+    write(local, "role: readonly", server=release_or_skip("redis", "7.0"))
+    run(local, "deploy")
+    write(local, "role: readonly", server=of_conda("redis", "8.8"))
+    run(local, "deploy", *RESTARTS)
+
+    as_operator(local, "VADD", "points", "VALUES", 2, 1, 0, "east")
+    assert as_shop(local, "VCARD", "points") == 1
+    assert as_shop(local, "VSIM", "points", "ELE", "east") == [b"east"]
+    with pytest.raises(redis.exceptions.NoPermissionError):
+        as_shop(local, "VREM", "points", "east")
+    run(local, "drift")
+
+
+def test_a_rule_for_a_new_module_comes_and_goes_with_it(local):
+    module = f"{{name: tally, path: {build_module(local.directory / 'tally.so')}}}"
+    write(local, "role: readonly")
+    run(local, "deploy")
+
+    write(local, "role: readonly, rules: [+tally.gett]", modules=module)
+    refused = local.shardwright("deploy", ".", *RESTARTS)
+    assert refused.code != 0
+    assert "+tally.gett" in str(refused)
+    (line,) = users_in_files(local)
+    assert "tally" not in line
+
+    write(local, "role: app, rules: [-tally.add]", modules=module)
+    run(local, "deploy", *RESTARTS)
+    with pytest.raises(redis.exceptions.NoPermissionError):
+        as_shop(local, "tally.add", "count", 1)
+
+    write(local, "role: app, rules: [-tally.addd]", modules=module)
+    assert "[engine-lacks-command]" in str(local.shardwright("plan", "."))
+
+    write(local, "role: app")
+    run(local, "deploy", *RESTARTS)
+    assert as_shop(local, "SET", "key", "value")
+
+
+def test_a_command_that_a_script_was_refused_is_named_and_the_hint_allows_it(local):
+    script = ("EVAL", "return redis.call('keys', 'acks*')", 0)
+    write(local, "role: app")
+    run(local, "deploy")
+    for command in (script, ("FLUSHALL",)):
+        with pytest.raises(redis.exceptions.ResponseError):
+            as_shop(local, *command)
+
+    findings = json.loads(run(local, "verify", "--json").out)["findings"]
+    (finding,) = (one for one in findings if one["code"] == "command-refused")
+    assert "the user shop got NOPERM for FLUSHALL, KEYS" in finding["message"]
+    write(local, "role: app, " + re.search("add  (.*?)  under", finding["hint"])[1])
+    run(local, "deploy")
+    assert as_shop(local, *script) == []
+    with pytest.raises(redis.exceptions.NoPermissionError):
+        as_shop(local, "FLUSHALL")
+
+
+@pytest.mark.long
+def test_the_roles_with_debians_redisearch(local):
+    fields = {"server": release_or_skip("redis", "7.0"), "modules": f"{{name: search, path: {redisearch()}}}"}
+    write(local, "role: app", **fields)
+    run(local, "deploy")
+    as_shop(local, "FT.CREATE", "books", "SCHEMA", "title", "TEXT")
+    with pytest.raises(redis.exceptions.NoPermissionError):
+        as_shop(local, "FT.DROP", "books")
+
+    write(local, "role: readonly", **fields)
+    run(local, "deploy")
+    assert as_shop(local, "FT.INFO", "books")
+
+    write(local, "role: app, rules: [+ft.drop]", **fields)
+    run(local, "deploy")
+    run(local, "drift")
+    assert as_shop(local, "FT.DROP", "books")
