@@ -16,7 +16,7 @@ from shardwright.model.wording import listed
 from shardwright.parallel import run_parallel
 from shardwright.platforms.hosts.blueprint.model import Blueprint
 from shardwright.platforms.hosts.control.host_access import HostInspection
-from shardwright.platforms.hosts.firewall.wanted import NOT_FILTERED
+from shardwright.platforms.hosts.firewall.wanted import NOT_FILTERED, exposes_bus
 from shardwright.platforms.hosts.state.data_directories import awaits_mount
 from shardwright.platforms.hosts.state.model import HostState
 from shardwright.platforms.hosts.state.running_instances import is_running
@@ -73,6 +73,8 @@ def refuse_before_start(hosts: RunHosts) -> None:
 
 
 def _is_doubtful(blueprint: Blueprint, state: HostState, *, tables_are_due: bool) -> bool:
+    if not exposes_bus(blueprint):
+        return False
     if blueprint.firewall is None:
         return bool(blueprint.unfiltered)
     if tables_are_due:

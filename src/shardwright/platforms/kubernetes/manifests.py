@@ -13,6 +13,7 @@ from dataclasses import asdict, dataclass, replace
 from typing import Any
 
 from shardwright.engines import engine_of
+from shardwright.engines.coordinator import coordinator_port, has_coordinator
 from shardwright.model.certificates import PODS, Certificates
 from shardwright.model.process import Process
 from shardwright.platforms.kubernetes.containers import (
@@ -252,6 +253,7 @@ def _configuration(spec: ClusterSpec, server: Process) -> tuple[list[str], list[
 
 
 def _common(spec: ClusterSpec, kube: KubernetesSpec, server: Process) -> dict[str, object]:
+    ports = home_of(spec, kube, server).ports
     return {
         "cluster": spec.name,
         "namespace": kube.namespace,
@@ -262,7 +264,8 @@ def _common(spec: ClusterSpec, kube: KubernetesSpec, server: Process) -> dict[st
         "max_unavailable": kube.disruption_budget,
         "linger": LINGER,
         "module_lines": variable_of(spec),
-        "bus_port": home_of(spec, kube, server).ports.get("bus", 0),
+        "bus_port": ports.get("bus", 0),
+        "coordinator_port": coordinator_port(ports.get("tls", kube.port)) if has_coordinator(spec.modules) else 0,
     }
 
 

@@ -5,12 +5,15 @@ from __future__ import annotations
 import re
 
 from shardwright.engines import owner, tables
+from shardwright.engines.coordinator import OFFSET, coordinator_port, has_coordinator
 from shardwright.engines.known_modules import IN_IMAGES, IN_PACKAGES, KNOWN
 from shardwright.model.server_modules import Module
 from shardwright.spec.checks.draft import Draft
+from shardwright.spec.checks.hosts import ports_of
 from shardwright.spec.checks.security import local_path
 from shardwright.spec.local_files.file_access import ACCESS_HINT, denial
 from shardwright.spec.schema.modules import ModuleSection
+from shardwright.spec.schema.security import TlsSection
 from shardwright.spec.text.yaml_lines import Path
 from shardwright.spec.values.names import nearest, quoted
 
@@ -35,10 +38,22 @@ def check(draft: Draft) -> None:
             if name.lower() in settings:
                 draft.refuse("setting-twice", (*at, "settings", name), f"{name} again", "each setting once", key=True)
             settings.add(name.lower())
+    if has_coordinator(section_of(draft)) and not draft.on_kubernetes:
+        _check_coordinator(draft)
+
+
+def _check_coordinator(draft: Draft) -> None:
+    """The trial server has no port, so it would not show that the module fails with this one."""
+    tls = draft.get("tls", TlsSection)
+    offset = tls.port_offset if tls is not None else 0
+    highest = max((port + offset for _, host in draft.hosts for port in ports_of(draft, host)), default=0)
+    if coordinator_port(highest) > 65_535:
+        found = f"the search coordinator at port {highest} + {OFFSET} = {coordinator_port(highest)}"
+        draft.refuse("port-out-of-range", ("modules",), found, "at most 65535", f"use ports up to {65_535 - OFFSET}")
 
 
 def section_of(draft: Draft) -> tuple[Module, ...]:
-    """The modules of a draft without problems, in the order in which servers load them."""
+    """The modules whose files are known, in the order in which servers load them. `check` refuses the others."""
     return tuple(_module(draft, section) for section in _sections(draft) if section.path or section.name in KNOWN)
 
 

@@ -6,6 +6,7 @@ from collections.abc import Iterator
 from dataclasses import dataclass, replace
 from ipaddress import ip_address
 
+from shardwright.engines.coordinator import coordinator_port, has_coordinator
 from shardwright.model.placement import NeededPorts
 from shardwright.platforms.hosts.blueprint.model import Blueprint, File, Instance, PackageSource
 from shardwright.platforms.hosts.firewall.rules import Rules, in_order, ports_text
@@ -17,6 +18,7 @@ from shardwright.spec.model.sidecars import Listen
 
 NOT_FILTERED = "bus-not-filtered"
 """The code of the warning about a host without the default rules."""
+_COORDINATOR = "search coordinator"
 
 
 @dataclass(frozen=True, slots=True)
@@ -83,6 +85,12 @@ def as_far_as_possible(blueprint: Blueprint, state: FirewallState) -> Blueprint:
     return blueprint
 
 
+def exposes_bus(blueprint: Blueprint) -> bool:
+    """Whether other hosts could reach a cluster bus there. If not, default rules are only for the search coordinator."""
+    has_bus = any(instance.endpoint.bus_port for instance in blueprint.instances)
+    return has_bus and any(not listener.ip.is_loopback for listener in blueprint.listeners)
+
+
 def installs_nft(blueprint: Blueprint) -> bool:
     """Whether a deploy installs nft if it is missing. With a bundle, the host may have no repository."""
     return isinstance(blueprint.engine.source, PackageSource)
@@ -94,17 +102,20 @@ def _rules(spec: ClusterSpec, blueprint: Blueprint) -> Rules | None:
     ports = _ports(spec, blueprint)
     hosts = [address for host in spec.hosts for address in _addresses(host)]
     members = in_order((*hosts, *(spec.firewall.members if spec.firewall is not None else ())))
+    bus_ports = tuple(sorted((*ports["cluster bus"], *ports[_COORDINATOR])))
     if spec.firewall is None or spec.firewall.clients is None:
-        listening = [listener.ip for listener in blueprint.listeners if not listener.ip.is_loopback]
-        if not listening or not ports["cluster bus"]:
+        if ports[_COORDINATOR]:  # it listens on all addresses, whatever the servers do
+            return Rules(bus_ports=bus_ports, members=members)
+        if not exposes_bus(blueprint):
             return None
+        listening = [listener.ip for listener in blueprint.listeners if not listener.ip.is_loopback]
         # On another address of the host, the same port may belong to another deployment or program.
         destinations = () if any(ip.is_unspecified for ip in listening) else in_order(map(str, listening))
-        return Rules(bus_ports=tuple(sorted(ports["cluster bus"])), members=members, destinations=destinations)
+        return Rules(bus_ports=bus_ports, members=members, destinations=destinations)
     return Rules(
         client_ports=tuple(sorted(port for kind in ("client", "Sentinel", "haproxy") for port in ports[kind])),
         metrics_ports=tuple(sorted(ports["exporter"])),
-        bus_ports=tuple(sorted(ports["cluster bus"])),
+        bus_ports=bus_ports,
         members=members,
         clients=in_order(spec.firewall.clients),
         metrics=in_order(spec.firewall.metrics),
@@ -120,6 +131,7 @@ def needed_ports(spec: ClusterSpec, blueprint: Blueprint) -> tuple[NeededPorts, 
     sources = {
         "client": f"clients, the cluster's hosts{control}",
         "cluster bus": "only the cluster's hosts",
+        _COORDINATOR: "only the cluster's hosts",
         "Sentinel": f"clients, the cluster's hosts{control}",
         "haproxy": f"clients{control}",
         "exporter": "Prometheus",
@@ -148,6 +160,8 @@ def _ports(spec: ClusterSpec, blueprint: Blueprint) -> dict[str, list[int]]:
     for instance in blueprint.instances:
         found["client" if instance in blueprint.servers else "Sentinel"] += instance.client_ports
         found["cluster bus"] += filter(None, [instance.endpoint.bus_port])
+    servers = blueprint.servers if has_coordinator(spec.modules) else ()
+    found[_COORDINATOR] = [coordinator_port(server.client_ports[-1]) for server in servers]  # the last is that of TLS
     for kind, instance in _reachable_sidecars(spec, blueprint):
         found[kind] += instance.client_ports
     return found

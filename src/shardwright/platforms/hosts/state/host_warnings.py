@@ -4,10 +4,12 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
+from shardwright.engines.coordinator import has_coordinator
 from shardwright.engines.product import USUAL_CLIENTS
 from shardwright.engines.values import bytes_of
 from shardwright.model.option_words import ENVIRONMENT
 from shardwright.platforms.hosts.blueprint.model import Blueprint, Instance
+from shardwright.platforms.hosts.firewall.wanted import exposes_bus
 from shardwright.platforms.hosts.state.confined_clients import socket_warnings
 from shardwright.platforms.hosts.state.host_questions import disk_place
 from shardwright.platforms.hosts.state.listeners import taken_address_warnings
@@ -45,7 +47,13 @@ def host_warnings(spec: ClusterSpec, blueprint: Blueprint, state: HostState) -> 
         found.append(("selinux-label", "SELinux is on, and restorecon is missing: install policycoreutils there"))
     for text in _unprotected(state):
         found.append(("path-not-protected", text))
-    if blueprint.unfiltered and spec.tls is None:
+    if blueprint.unfiltered and has_coordinator(spec.modules):
+        text = (
+            f"anyone who reaches its search coordinator can query the indexes, because {blueprint.unfiltered}. Change "
+            "that. If your network keeps others out, add  trusted_network: true  under security"
+        )
+        found.append(("bus-not-filtered", text))
+    if blueprint.unfiltered and exposes_bus(blueprint) and spec.tls is None:
         text = (
             f"anyone who reaches its cluster bus can join the cluster, and get its keys and password, because "
             f"{blueprint.unfiltered}. Change that, or add  tls: true. If your network keeps others out, add  "
