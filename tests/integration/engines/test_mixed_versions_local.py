@@ -10,7 +10,7 @@ import pytest
 from tests.kit.engines.releases import release_or_skip
 from tests.kit.hints.advice import advised
 from tests.kit.ports import block
-from tests.kit.projects.environments import Environment, client
+from tests.kit.projects.environments import NEXT, Environment, client
 from tests.kit.projects.local_cluster import claimed
 from tests.kit.projects.local_sentinels import LIMIT, Deployment, is_proved
 from tests.kit.waiting import await_replication, wait_for
@@ -102,3 +102,25 @@ def test_the_guard_of_a_cluster_hands_over_to_the_older_replica(tmp_path: Path) 
         wait_for(lambda: made.shardwright("status", ".").code == 0, limit=LIMIT)
         restart(made, primary)
         assert servers[older].role()[0] == "master"
+
+
+@pytest.mark.long
+def test_the_rules_of_a_role_follow_an_upgrade_that_is_rolled_back(made: Deployment) -> None:
+    (made.directory / "reports.password").touch(0o600)
+    (made.directory / "reports.password").write_text(NEXT)
+    users = "users: {reports: {role: readonly, password: {file: reports.password}}}"
+    install(made, "7.0")
+    made.write(made.spec(users).replace("bundled", f"{{product: redis, program: {made.directory}/redis-server}}"))
+    assert is_proved(done := made.run()), done
+    older, newer = (port for port in made.ports if port != made.primary())
+
+    install(made, "8.0")
+    restart(made, newer)
+    assert (done := made.shardwright("deploy", ".", "--no-restart")).code == 0, done
+    assert "+vsim" in " ".join(made.at(newer).acl_list())
+    assert "+vsim" not in " ".join(made.at(older).acl_list())
+
+    install(made, "7.0")
+    assert (done := made.shardwright("deploy", ".", "--no-restart")).code == 0, done
+    restart(made, older)
+    assert made.at(older).ping()

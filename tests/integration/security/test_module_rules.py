@@ -1,4 +1,4 @@
-"""Roles and rules with vector sets and modules, through upgrades and rollbacks. Real clients and restarts judge them."""
+"""Roles and rules with vector sets and modules. Real clients judge them."""
 
 import json
 import re
