@@ -19,6 +19,21 @@ looks_different() {
         }'
 }
 
+# PORT of this primary, REPLICAS: prints those that have as many search indexes as it has, unless all do. If none does, the stop
+# can't wait for a full sync, and an election would choose one of them anyway.
+with_all_indexes() (
+    talk "$address" "$1" 'INFO modules'
+    own_indexes=$(indexes_in_answer) complete='' mixed=''
+    [ "$own_indexes" -gt 0 ] || return 0
+    for where in $2; do
+        talk "${where%:*}" "${where##*:}" 'INFO modules' || continue
+        if [ "$(indexes_in_answer)" -ge "$own_indexes" ]; then complete="$complete$where$newline"; else mixed=yes; fi
+    done
+    [ -z "$mixed" ] || printf '%s' "$complete"
+)
+
+indexes_in_answer() { printf '%s\n' "$said" | awk -F : '$1 == "search_number_of_indexes" { n = $2 } END { print n + 0 }'; }
+
 series_in_answer() { # of INFO server. Valkey gives a fixed version of Redis first, and then its own.
     printf '%s\n' "$said" | awk -F '[:.]' '/^(redis|valkey)_version:/ { series = $1 $2 "." $3 } END { print series }'
 }

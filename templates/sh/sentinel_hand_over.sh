@@ -47,6 +47,13 @@ same_series() (
     [ -z "$mixed" ] || echo "$alike"
 )
 
+# REPLICAS: prints those that are better successors than the others. Search indexes count more than the series.
+better_replicas() (
+    indexed=$(with_all_indexes "$port" "$1")
+    alike=$(same_series "${indexed:-$1}")
+    echo "${alike:-$indexed}"
+)
+
 # REPLICAS: makes the first that is not held the first choice of the Sentinels. Sets `favourite` and `usual_priority`.
 prefer_first() {
     for favourite in $1; do

@@ -8,15 +8,22 @@ import pytest
 from tests.kit.failures.transports import Wrapping
 from tests.kit.fake_cluster.cluster import FakeCluster
 from tests.kit.simulation.simulations import deploy
+from tests.kit.simulation.strategies import topology
+from tests.simulation.reboots import PATCH, Scene
 from tests.simulation.running_cluster import quick
 from tests.simulation.written_keys import THREE, write
 
 from shardwright.errors import PlanError
+from shardwright.members.replication.control.compare_replicas import compare_replicas
 from shardwright.members.run_context import RunContext
+from shardwright.model.plan import Failover, Reset
 from shardwright.model.report import Severity
+from shardwright.model.server_modules import Module
 from shardwright.model.wire import ReplyError, Silence
+from shardwright.modes.cluster.control.observation.observe import read_state
 from shardwright.modes.cluster.control.proof import verify_only
 from shardwright.modes.cluster.control.run import form_and_verify
+from shardwright.modes.cluster.plan import plan
 
 EVEN = quick(THREE)
 ONE, TWO, OTHER = EVEN.shards
@@ -34,14 +41,17 @@ class Searching(Wrapping):
         on_list: what happens after each of the next exchanges with FT._LIST.
         refusing: the servers that refuse FT._LIST.
         commands: all that were sent.
+        reset: the servers that were reset. `promoted`: those that were asked to take over.
+        trims_at: when the source of the last move deletes the moved keys.
     """
 
     def __init__(self, cluster):
         super().__init__(cluster.transport())
         self.clock, self.version = cluster.clock, 80_800
-        self.indexes = {seat: {"books"} for seat in EVEN.nodes}
+        self.indexes = {server.seat: {"books"} for server in cluster.servers}
+        self.reset, self.promoted = [], []
         self.on_list, self.refusing, self.commands = [], set(), []
-        self._trims_at = 0.0
+        self.trims_at = 0.0
 
     def ask(self, requests, *, timeout):
         answers = self._inner.ask(requests, timeout=timeout)
@@ -61,13 +71,16 @@ class Searching(Wrapping):
                 return reply + b"search_number_of_indexes:%d\r\n" % len(self.indexes[seat])
             case ("FT._LIST",):
                 return ReplyError("NOPERM") if seat in self.refusing else [n.encode() for n in self.indexes[seat]]
-            case ("CLUSTER", "RESET", *_) if seat == REPLICA:  # its full sync follows
-                self.indexes[seat] = set(self.indexes[TARGET])
+            case ("CLUSTER", "RESET", *_):  # its full sync follows
+                self.indexes[seat] = {"books"}
+                self.reset.append(seat)
+            case ("CLUSTER", "FAILOVER"):
+                self.promoted.append(seat)
             case ("CLUSTER", "MIGRATION", "IMPORT", *_):
                 self.give(ONE, self.indexes[TARGET] | self.indexes[SOURCE])
-                self._trims_at = self.clock.now() + TRIM_DELAY
-            case ("EXEC",) if seat == SOURCE and self.clock.now() < self._trims_at:  # DBSIZE has the moved keys
-                return [reply[0] + 5, *reply[1:]]
+                self.trims_at = self.clock.now() + TRIM_DELAY
+            case ("EXEC",) if seat == SOURCE and self.clock.now() < self.trims_at and isinstance(reply[-1], bytes):
+                return [reply[0], b"db0:keys=%d,expires=0\r\n" % (reply[0] + 5)]  # only INFO counts the moved keys
         return reply
 
     def give(self, shard, names):
@@ -190,6 +203,78 @@ def test_a_replica_without_the_index_is_synced_again_before_it_takes_over(server
     assert steps[-1] == "FAILOVER"
 
 
+@pytest.mark.parametrize("names", [set(), {"books", "old"}])
+def test_a_replica_with_other_indexes_holds_up_no_work_and_is_synced_only_with_consent(servers, names):
+    servers.indexes[REPLICA] = names
+    wanted = replace(EVEN, live=(*EVEN.live, ("cluster-replica-validity-factor", "7")))
+    result = run(servers, wanted)
+    assert result.changed
+    assert result.report.servers_healthy
+    (error,) = errors(result.report)
+    assert "--allow recopies-replica" in error.hint
+    assert servers.reset == []
+
+    assert errors(run(servers, wanted, "recopies-replica").report) == []
+    assert servers.reset == [REPLICA]
+
+
+def nine_servers():
+    """A scene with two replicas in each shard, and its transport with the search module."""
+    scene = Scene(topology(3, 2))
+    servers = Searching(scene.cluster)
+    scene.cluster.transport = lambda: servers
+    scene.wanted = replace(scene.wanted, modules=(Module("/search.so"),))
+    return scene, servers
+
+
+def restart_of_first_primary(scene, servers):
+    """The plan, if only that server must restart."""
+    state = read_state(scene.wanted, servers)
+    differing = compare_replicas(state.links, RunContext(servers, servers.clock)).differing
+    outdated = {scene.wanted.shards[0].primary: ("asked for",)}
+    return plan(scene.wanted, replace(state, outdated=outdated, differing=differing))
+
+
+@pytest.mark.parametrize("position", [0, 1])
+def test_a_restart_hands_over_to_the_replica_that_has_the_index(position):
+    scene, servers = nine_servers()
+    primary, *replicas = scene.wanted.shards[0].members
+    servers.indexes[replicas.pop(position)] = set()
+    made = restart_of_first_primary(scene, servers)
+    assert made.steps[0] == Failover(replicas[0], primary)
+    assert made.hazards == ()
+
+
+def test_if_no_replica_has_the_index_only_the_successor_is_synced_first():
+    scene, servers = nine_servers()
+    primary, *replicas = scene.wanted.shards[0].members
+    servers.indexes |= {seat: set() for seat in replicas}
+    made = restart_of_first_primary(scene, servers)
+    (reset,) = [step for step in made.steps if isinstance(step, Reset)]
+    assert made.steps[0] == reset
+    assert next(step for step in made.steps if isinstance(step, Failover)) == Failover(reset.node, primary)
+    assert [hazard.code for hazard in made.hazards] == ["recopies-replica"]
+
+    run(servers, scene.wanted, "recopies-replica")
+    assert servers.reset == [reset.node]
+
+
+def test_a_reboot_passes_over_a_replica_without_the_index_and_refuses_if_none_has_it():
+    scene, servers = nine_servers()
+    _, first, second = scene.wanted.shards[0].members
+    servers.indexes |= {first: set(), second: set()}
+    with pytest.raises(PlanError, match="it lacks the search index 'books'") as refusal:
+        scene.execute(PATCH, dry=False)
+    assert "--allow recopies-replica" in refusal.value.hint
+    assert scene.counts() == {(0, 0)}
+
+    servers.indexes[second] = {"books"}
+    scene.execute(PATCH, dry=False)
+    assert scene.counts() == {(1, 1)}
+    assert second in servers.promoted
+    assert first not in servers.promoted
+
+
 @pytest.mark.parametrize(
     ("version", "way", "harm"),
     [
@@ -212,8 +297,16 @@ def test_the_proof_waits_for_a_source_whose_module_defers_the_deletion_of_moved_
     servers.give(ONE, ())
     report = run(servers, SHIFTED, "loses-indexes").report
     assert servers.sent("MIGRATE") == []
+    assert servers.clock.now() >= servers.trims_at
+    assert len(servers.sent("BGREWRITEAOF")) == len(ONE.members)
     assert errors(report) == []
     assert "indexes-match" in codes(report)
+
+
+def test_a_run_waits_for_a_deferred_deletion_that_a_killed_one_has_left(servers):
+    servers.trims_at = servers.clock.now() + 10
+    run(servers, EVEN)
+    assert servers.trims_at <= servers.clock.now() < servers.trims_at + 5
 
 
 def test_a_move_by_key_to_a_shard_without_the_index_ends_with_a_failed_proof(servers):

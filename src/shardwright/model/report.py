@@ -30,7 +30,7 @@ class Severity(StrEnum):
 class Finding:
     """One fact that was checked: stable code, severity, subject (node, shard or host), message, and what to do.
 
-    `about_servers` is false for what only the application can mend. Such an error fails the proof, but holds up no work.
+    `about_servers` is false for a difference in search indexes. Such an error fails the proof, but holds up no work.
     """
 
     code: str

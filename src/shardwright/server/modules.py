@@ -49,6 +49,11 @@ def loaded_module(loaded: Iterable[ModuleState] | None, name: str) -> ModuleStat
     return next((module for module in loaded or () if module.name == name), None)
 
 
+def may_have_module(loaded: Iterable[ModuleState] | None, name: str) -> bool:
+    """Whether a server has this module, or does not list its modules."""
+    return loaded is None or loaded_module(loaded, name) is not None
+
+
 def count_indexes(info: Mapping[str, str]) -> int:
     """The number of search indexes, from the fields of `MODULE_INFO`. RediSearch 1 reports none: its indexes are keys."""
     return number(info, "search_number_of_indexes")

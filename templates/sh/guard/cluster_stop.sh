@@ -12,6 +12,8 @@ hand_over() { # never fails; it logs problems, and the stop continues
         tell "no majority of primaries is left to elect a replica: stopping without a handover"
         return 0
     fi
+    indexed=$(with_all_indexes "$asked" "$shard")
+    shard=${indexed:-$shard}
     # shellcheck disable=SC2086  # a list
     await_successor guard "$address" "$asked" $shard
     reached=$offset start=$(ticks)

@@ -23,10 +23,10 @@ hand_over() { # PORT: never fails; it logs problems, and the stop continues
     end_preference
 }
 
-choose_favourite() { # the series counts more than the primary zone
-    alike=$(same_series "$replicas")
-    in_zone=$(for where in ${alike:-$replicas}; do ! in_primary_zone "$where" || echo "$where"; done)
-    prefer_first "$in_zone $alike"
+choose_favourite() { # search indexes and the series count more than the primary zone
+    better=$(better_replicas "$replicas")
+    in_zone=$(for where in ${better:-$replicas}; do ! in_primary_zone "$where" || echo "$where"; done)
+    prefer_first "$in_zone $better"
 }
 
 all_told() { # the Sentinel that tells the others may be on this host, and stop next

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import subprocess
+
 import pytest
 import redis
 from tests.kit.engines.modules import build_search
@@ -11,6 +13,7 @@ from tests.kit.waiting import wait_for
 
 pytestmark = [pytest.mark.engine, pytest.mark.independent, pytest.mark.timeout(900)]
 KEYS = [f"key-{number}" for number in range(200)]
+TWO_REPLICAS = CLUSTER.replace("replicas: 1", "replicas: 2")
 CONSENT = ("--allow", "loses-indexes")
 
 
@@ -80,6 +83,10 @@ def test_a_new_shard_of_redis_8_gets_the_index_with_its_slots(site):
     assert "cmdstat_restore-asking" not in site.at(new).info("commandstats")
     assert stored_keys(site) == sorted(KEYS)
 
+    # The module writes no command for the index, so only a new base of the append-only file can have it.
+    (base,) = site.base.glob(f"**/{new}/**/*.base.rdb")
+    assert b"books" in base.read_bytes()
+
 
 @pytest.mark.long
 def test_a_drained_shard_is_not_taken_for_one_with_keys_while_its_module_defers_their_deletion(site):
@@ -91,6 +98,22 @@ def test_a_drained_shard_is_not_taken_for_one_with_keys_while_its_module_defers_
     owners = [port for port in site.ports if port != site.ports[3]]
     assert sum(site.at(port).dbsize() for port in owners) == len(KEYS)
     assert "trim is disabled by module" in site.log(site.ports[3])
+    for port in owners:
+        assert "cmdstat_restore-asking" not in site.at(port).info("commandstats")
+
+
+@pytest.mark.long
+def test_a_new_shard_and_its_replica_keep_the_index_through_a_stop_and_a_start(site):
+    site.engine = f"{{product: redis, program: {release_or_skip('redis', '8.8')}}}"
+    fields = f"{CLUSTER}\n{search(site, 80_800)}"
+    site.describe(6, fields)
+    run(site, "deploy")
+    create(site, "books")
+    site.describe(8, fields.replace("shards: 3", "shards: 4"))
+    run(site, "deploy", *CONSENT)
+    run(site, "stop", "--allow", "stops-servers")
+    run(site, "start")
+    assert [indexes(site, port) for port in site.ports] == [{"books"}] * 8
 
 
 @pytest.mark.long
@@ -112,25 +135,56 @@ def test_a_shard_without_the_index_fails_the_proof_until_the_hint_is_followed(si
     run(site, "verify")
 
 
-@pytest.mark.long
-@pytest.mark.parametrize(("servers", "fields"), [(6, CLUSTER), (3, SENTINELS)], ids=["cluster", "sentinel"])
-def test_a_replica_without_the_index_is_named_and_synced_before_it_takes_over(site, servers, fields):
+def shard_with_index(site, servers, fields):
+    """Deploy, and create the index `books`. Returns the port of one primary, and those of its replicas."""
     site.describe(servers, f"{fields}\n{search(site, 21_020)}")
     run(site, "deploy")
     create(site, "books")
-    primaries = site.primary_ports()
-    replica = next(port for port in site.ports if port not in primaries)
-    wait_for(lambda: indexes(site, replica))
-    site.at(replica).execute_command("SEARCH.FORGET", "books")
+    wait_for(lambda: all(indexes(site, port) for port in site.ports))
+    primary = site.primary_ports()[0]
+    return primary, sorted(int(port) for _, port, _ in site.at(primary).role()[2])
 
-    printed = run(site, "verify", exits=1)
-    assert f"here:{replica} differs from its primary" in printed
-    assert "it lacks the search index 'books'" in printed
-    assert "recopies-replica" in run(site, "restart", exits=4)
-    assert site.primary_ports() == primaries
 
-    run(site, "restart", "--allow", "recopies-replica")
+@pytest.mark.long
+@pytest.mark.parametrize(("servers", "fields"), [(6, CLUSTER), (3, SENTINELS)], ids=["cluster", "sentinel"])
+def test_if_no_replica_has_the_index_one_is_synced_before_it_takes_over(site, servers, fields):
+    primary, replicas = shard_with_index(site, servers, fields)
+    for replica in replicas:
+        site.at(replica).execute_command("SEARCH.FORGET", "books")
+
+    site.describe(servers, f"{fields}\n{search(site, 21_020)}", "hz: 11")
+    printed = run(site, "deploy", exits=1)
+    assert f"here:{replicas[0]} differs from its primary here:{primary}: it lacks the search index 'books'" in printed
+    assert site.at(primary).config_get("hz") == {"hz": "11"}
+
+    restart = ("restart", f"here:{primary}")
+    assert "recopies-replica" in run(site, *restart, exits=4)
+    assert primary in site.primary_ports()
+
+    # A second replica keeps its data during that sync. Its new primary does not send it the index.
+    run(site, *restart, "--allow", "recopies-replica", exits=len(replicas) - 1)
+    assert replicas[0] in site.primary_ports()
+    assert indexes(site, replicas[0]) == {"books"}
+
+    run(site, "deploy", "--allow", "recopies-replica")
     assert [indexes(site, port) for port in site.ports] == [{"books"}] * servers
+
+
+@pytest.mark.long
+@pytest.mark.parametrize(("servers", "fields"), [(9, TWO_REPLICAS), (3, SENTINELS)], ids=["cluster", "sentinel"])
+def test_the_stop_of_a_primary_hands_over_to_the_replica_that_has_the_index(site, servers, fields):
+    primary, (lacking, complete) = shard_with_index(site, servers, fields)
+    site.at(lacking).execute_command("SEARCH.FORGET", "books")
+    assert f"here:{lacking} differs from its primary" in run(site, "verify", exits=1)
+
+    # One handover could pass by chance.
+    guard = site.base / f"prefix/{site.name}/shardwright-guard"
+    for old, new in ((primary, complete), (complete, primary)):
+        subprocess.run([guard, "handover", str(old)], check=True, timeout=120)
+        assert new in site.primary_ports()
+        assert lacking not in site.primary_ports()
+        wait_for(lambda new=new: len(site.at(new).role()[2]) == 2)
+        run(site, "deploy", exits=1)  # it waits until all agree
 
 
 @pytest.mark.long

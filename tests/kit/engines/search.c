@@ -3,8 +3,8 @@
  * As the real module does:
  *   - FT.CREATE name ..., FT.DROPINDEX name and FT._LIST; INFO has search_number_of_indexes
  *   - snapshots have the indexes, replicas get them, and a flush drops them
- *   - from VERSION 80400 on, an atomic slot migration sends them to the target, and the source then defers the
- *     deletion of the moved keys for two seconds
+ *   - from VERSION 80400 on, an atomic slot migration sends them to the target, which does not write them to its
+ *     append-only file. The source then defers the deletion of the moved keys for five seconds (the real one: two to five)
  *
  * Unlike RediSearch 8, it passes no command on to other shards. SEARCH.FORGET name is its own: it drops an index on one
  * server, also on a replica, and tells no other.
@@ -48,7 +48,7 @@ API(DECLARE)
 MIGRATION_API(DECLARE)
 
 enum { BEFORE_KEYS = 1, FLUSH = 2, FLUSH_START = 0, MIGRATION = 18, MIGRATE_COMPLETED = 5, PROPAGATE = 6 };
-enum { MOST = 16, TRIM_DELAY_MS = 2000 };
+enum { MOST = 16, TRIM_DELAY_MS = 5000 };
 static void *names[MOST];
 static int total;
 
@@ -73,12 +73,12 @@ static int restore(void *context, void **words, int count) {
         if (total == MOST) return ReplyWithError(context, "ERR too many indexes");
         names[total++] = CreateStringFromString(NULL, words[1]);
     }
-    ReplicateVerbatim(context);
     return ReplyWithSimpleString(context, "OK");
 }
 
 static int create(void *context, void **words, int count) {
     if (count > 1 && place_of(words[1]) >= 0) return ReplyWithError(context, "Index already exists");
+    if (count > 1 && total < MOST) ReplicateVerbatim(context);
     return restore(context, words, count);
 }
 

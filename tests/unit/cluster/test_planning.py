@@ -9,6 +9,7 @@ import pytest
 from tests.unit.cluster.captured import VERSIONS, changed, nodes, observation, topology
 
 from shardwright.errors import ObservationError, PlanError
+from shardwright.members.replication.recopy import ReplicaDifference
 from shardwright.members.replication.stale_plan import differences
 from shardwright.model.endpoint import NodeId
 from shardwright.model.plan import (
@@ -492,7 +493,8 @@ def test_members_do_not_change_while_a_node_cannot_save_that() -> None:
 
 def with_differing_replica(min_replicas: int, free: int) -> ClusterState:
     observed = changed(seen(), at(0), memory_used=2**30, settings={"min-replicas-to-write": str(min_replicas)})
-    return replace(merge_views(observed), differing={at(3): "it has other keys"}, memory={at(0): free})
+    differing = {at(3): ReplicaDifference("it has other keys")}
+    return replace(merge_views(observed), differing=differing, memory={at(0): free})
 
 
 @pytest.mark.parametrize(("min_replicas", "free"), [(0, 0), (1, 2**30)])

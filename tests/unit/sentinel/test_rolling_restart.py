@@ -8,6 +8,7 @@ import pytest
 from tests.unit.sentinel.deployments import AT, OTHERS, SENTINELS, A, B, C, but, formed, server, wanted, watch, watching
 
 from shardwright.errors import PlanError
+from shardwright.members.replication.recopy import ReplicaDifference
 from shardwright.model.plan import Configure, Failover, ForceFullResync, Phase, Plan, Restart
 from shardwright.model.seat import Seat
 from shardwright.modes.sentinel.plan import changed_setting_hazards, plan
@@ -18,6 +19,8 @@ from shardwright.modes.sentinel.topology import PRIORITY, Topology
 from shardwright.server.load import ServerLoad
 
 OLD = ("its binary was replaced",)
+OTHER_KEYS = ReplicaDifference("it has other keys")
+NO_INDEX = ReplicaDifference("it lacks an index", needs_copy=False, lacks_index=True)
 LOST = ("10.0.0.9", 6379)
 
 
@@ -161,15 +164,30 @@ def test_the_primary_hands_over_to_the_server_that_the_user_chose() -> None:
 
 
 def test_a_differing_replica_gets_a_full_sync_only_with_consent() -> None:
-    made = plan(wanted(), but(formed(), differing={C: "it has other keys"}))
+    made = plan(wanted(), but(formed(), differing={C: OTHER_KEYS}))
     assert made.steps == (ForceFullResync(C, A),)
     (hazard,) = made.hazards
     assert hazard.code == "recopies-replica"
     assert hazard.subject == str(C)
     assert hazard.harm.endswith("the only copy of a key")
     with pytest.raises(PlanError) as caught:
-        plan(wanted(), but(formed(), differing={C: "it has other keys"}, memory={A: 1}))
+        plan(wanted(), but(formed(), differing={C: OTHER_KEYS}, memory={A: 1}))
     assert caught.value.code == "sync-lacks-memory"
+
+
+def test_a_replica_without_an_index_is_passed_over_and_left_alone() -> None:
+    made = plan(wanted(), but(formed(), outdated={A: OLD}, differing={B: NO_INDEX}))
+    assert [step for step in made.steps if isinstance(step, Failover | ForceFullResync)] == [Failover(C, A)]
+    assert made.hazards == ()
+
+
+def test_if_no_replica_has_the_index_only_the_successor_is_synced_first() -> None:
+    lacking = but(formed(), differing={B: NO_INDEX, C: NO_INDEX})
+    assert plan(wanted(), lacking).empty
+    made = plan(wanted(), but(lacking, outdated={A: OLD}))
+    steps = [step for step in made.steps if isinstance(step, Failover | ForceFullResync)]
+    assert steps == [ForceFullResync(B, A), Failover(B, A)]
+    assert [hazard.code for hazard in made.hazards] == ["recopies-replica"]
 
 
 @pytest.mark.parametrize(("min_replicas", "hazards"), [(2, []), (3, ["refuses-writes"])])

@@ -44,6 +44,12 @@ def test_before_a_kill_an_older_replica_takes_over_but_none_that_differs_or_fail
     assert hand_over_before_kill(A1, failing).code == hand_over_before_kill(A1, None).code == "kills-primary"
 
 
+def test_before_a_kill_a_replica_without_an_index_takes_over_only_if_no_other_can() -> None:
+    lacking = Candidate(B1, lacks_index=True)
+    assert hand_over_before_kill(A1, successor([lacking, Candidate(C1)])) == Failover(C1, A1)
+    assert hand_over_before_kill(A1, successor([lacking, Candidate(C1, failing=True)])) == Failover(B1, A1)
+
+
 def turns(shards: list[RollingShard], outdated: list[Seat], unlinked=(), alone=()) -> list[object]:
     return list(roll(shards, outdated, unlinked=unlinked, limits=WaveLimits(alone=alone)))
 

@@ -112,5 +112,5 @@ def without_differing_replicas(session: Session, shards: Sequence[ShardState], c
     """The shards without the replicas that differ from their primaries. Warns of each."""
     differing = differing_replicas({seat: shard.primary for shard in shards for seat in shard.replicas}, context)
     for difference in differing.values():
-        session.warn(f"{difference}. It is not backed up [replica-differs]\n  hint: {recopy_hint()}")
+        session.warn(f"{difference.text}. It is not backed up [replica-differs]\n  hint: {recopy_hint()}")
     return [replace(shard, replicas=tuple(s for s in shard.replicas if s not in differing)) for shard in shards]

@@ -22,7 +22,18 @@ from shardwright.members.run_context import RunContext
 from shardwright.members.settings.control.undo_leftovers import undo_steps
 from shardwright.model.consent import missing_consent
 from shardwright.model.option_words import ENVIRONMENT
-from shardwright.model.plan import Configure, Failover, Plan, RefreshTimeSeries, Restart, Step
+from shardwright.model.plan import (
+    Configure,
+    Failover,
+    ForceFullResync,
+    Forget,
+    Meet,
+    Plan,
+    RefreshTimeSeries,
+    Reset,
+    Restart,
+    Step,
+)
 from shardwright.model.price import Price
 from shardwright.model.process import seat_name
 from shardwright.model.seat import Seat
@@ -121,12 +132,22 @@ def _plan(session: Session, context: RunContext) -> _Planned:
         # Servers may have a former default. The user has edited nothing, so the restart sets today's.
         defaults = {(name, value) for name, _, value in FORMER_DEFAULTS}
         steps = [step for step in steps if not (isinstance(step, Configure) and step.pair in defaults)]
+    steps = _without_full_syncs(steps, seen.layout)
     if others := [step for step in steps if step not in repairs and not _belongs_to_restart(step)]:
         more = count(len(others), "other step")
         text = f"the servers differ from cluster.yml, so a restart would take {more}, such as: {others[0]}"
         raise PlanError("changes-pending", text, hint=f"shardwright deploy {ENVIRONMENT}  first; then restart")
     hazards = tuple(replace(hazard, way_out="") for hazard in seen.made.hazards)
     return _Planned(replace(seen.made, hazards=hazards), seen.price, seen.basis, seen.layout)
+
+
+def _without_full_syncs(steps: list[Step], layout: Layout) -> list[Step]:
+    """A replica may need a full sync before it can take over. In a cluster, it then joins again with a new ID."""
+    replicas = layout.followed.keys() & layout.shards.keys()
+    synced = replicas & {step.node for step in steps if isinstance(step, Reset | ForceFullResync)}
+    if not synced:
+        return steps
+    return [step for step in steps if step.node not in synced and not isinstance(step, Meet | Forget)]
 
 
 def _belongs_to_restart(step: Step) -> bool:

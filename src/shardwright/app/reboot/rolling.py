@@ -13,8 +13,10 @@ from typing import Protocol
 from shardwright.app.job import HostStep, Job
 from shardwright.app.reboot.resume import Task
 from shardwright.engines import Version
+from shardwright.engines.known_modules import SEARCH
 from shardwright.errors import ApplyError, PlanError
 from shardwright.members.replication.control.await_saved import await_saved
+from shardwright.members.replication.control.compare_indexes import replicas_without_index
 from shardwright.members.replication.control.compare_replicas import differing_replicas
 from shardwright.members.replication.control.copy_buffers import buffer_hazards
 from shardwright.members.replication.control.disk_cause import LOOK_CLOSER
@@ -30,19 +32,21 @@ from shardwright.members.replication.maintenance import (
     require_readable,
     require_stranded_first,
     stranded_hosts,
+    with_lacking_indexes,
 )
 from shardwright.members.replication.roll import may_have_damaged_aof
 from shardwright.members.replication.sync_memory import require_sync_memory
 from shardwright.members.replication.unsaved_copies import unsaved
 from shardwright.members.run_context import RunContext
 from shardwright.model.consent import require_allowed
-from shardwright.model.option_words import LOGS_LINE
+from shardwright.model.option_words import ENVIRONMENT, LOGS_LINE
 from shardwright.model.plan import Failover, Hazard, Phase, Plan, Restart, Until
 from shardwright.model.progress import PhaseProgress
 from shardwright.model.reboot import BootState, Note, Turn
 from shardwright.model.seat import Seat
 from shardwright.model.start_state import storage_losses
 from shardwright.modes.mode import Maintenance
+from shardwright.server.modules import may_have_module
 from shardwright.waiting import Wait
 
 
@@ -166,7 +170,8 @@ class RollingReboot(Job[RebootStep]):
         """See `Job.plan`.
 
         Raises:
-            PlanError: ``handover-to-older``, ``engine-older``, ``sync-lacks-memory``, ``reboot-need-unknown``.
+            PlanError: ``handover-to-older``, ``engine-older``, ``sync-lacks-memory``, ``reboot-need-unknown``,
+                ``replica-differs``.
         """
         self.due = [name for name in self.machines if self._is_due(name)]
         if not self.due and not self.turns:
@@ -183,7 +188,11 @@ class RollingReboot(Job[RebootStep]):
         mode_hazards = self.servers.hazards(self.due)
         self.context.keys.allow(hazards)
         self._require_memory(groups)
-        phases = (_BEGIN, *self._phases(groups))
+        lacking = self._replicas_without_index(groups)
+        phases = (_BEGIN, *self._phases(with_lacking_indexes(groups, lacking)))
+        for step in _failovers(phases):
+            if step.node in lacking:
+                raise _unfit_successor(step, f"{lacking[step.node]}, and so does each other replica that could")
         return Plan(phases, (*hazards, *mode_hazards, *handover_hazards(groups, _failovers(phases))))
 
     def carry_out(self, phase: Phase[RebootStep], progress: PhaseProgress) -> None:
@@ -211,7 +220,7 @@ class RollingReboot(Job[RebootStep]):
         if not self._host and (waiting := self._unfinished(self.due)):
             self._host = self._next(self.servers.look(), waiting)
         groups = self._settle_on_disk(self._host, excused=self._host)
-        phases = tuple(self._phases(groups))
+        phases = tuple(self._phases(with_lacking_indexes(groups, self._replicas_without_index(groups))))
         if phases:
             self._require_possible(phases[0], groups)
         return Plan(phases)
@@ -250,6 +259,13 @@ class RollingReboot(Job[RebootStep]):
                 return groups
         text = f"after {TRIES} waits for the append-only files in the shards of {name}: {change}"
         raise ApplyError("does-not-converge", text, hint=LOOK_CLOSER)
+
+    def _replicas_without_index(self, groups: Sequence[Group]) -> dict[Seat, str]:
+        links: dict[Seat, Seat] = {}
+        for group in groups:
+            if may_have_module(group.primary.view.modules, SEARCH):
+                links |= {member.seat: group.primary.seat for member in group.replicas}
+        return replicas_without_index(links, self.context)
 
     def _turn(self, name: str) -> Turn:
         return self.turns.get(name, Turn.WAITING)
@@ -393,8 +409,7 @@ class RollingReboot(Job[RebootStep]):
 
     def _fail_over(self, step: Failover) -> None:
         for difference in differing_replicas({step.node: step.primary}, self.context).values():
-            hint = "deploy: that lets the replica copy its primary again. Then run the same command again"
-            raise PlanError("replica-differs", f"{step.node} can't take over: {difference}", hint=hint)
+            raise _unfit_successor(step, difference.text)
         self.servers.fail_over(step)
 
     def _patch(self, name: str) -> None:
@@ -443,6 +458,11 @@ class RollingReboot(Job[RebootStep]):
             return ApplyError("wait-timed-out", f"after {CATCH_UP_LIMIT:.0f} s, {detail}", hint=LOOK_CLOSER)
 
         Wait(self.context.clock, CATCH_UP_LIMIT, progress=progress.progress, phase=progress.name).until(lag, timed_out)
+
+
+def _unfit_successor(step: Failover, difference: str) -> PlanError:
+    hint = f"sync it again: shardwright deploy {ENVIRONMENT} --allow recopies-replica  then run the same command again"
+    return PlanError("replica-differs", f"{step.node} can't take over: {difference}", hint=hint)
 
 
 def _failovers(phases: Sequence[Phase[RebootStep]]) -> list[Failover]:

@@ -248,8 +248,9 @@ class Reconciler:
         consents = Consents()
         try:
             consents = self._consents(version)
-            ending = ending_of(self._attempt(version, consents, None if at_once else before), version)
-            if ending.succeeded:
+            deployed = self._attempt(version, consents, None if at_once else before)
+            ending = ending_of(deployed, version)
+            if deployed.report.servers_healthy:
                 ending.fields["passwords"] = self.inputs.passwords.advance()
             if ending.phase is ReconcilePhase.PROVED and status.of_chart:
                 note_proved_images(self.api, self.cluster)

@@ -13,6 +13,7 @@ from shardwright.engines.version import Version
 from shardwright.errors import SpecError
 from shardwright.members.replication.clocks import expires_early
 from shardwright.members.replication.observed_server import ObservedServer
+from shardwright.members.replication.recopy import ReplicaDifference
 from shardwright.model.hazard_kind import HazardKind
 from shardwright.model.option_words import ENVIRONMENT
 from shardwright.model.plan import Failover, Hazard
@@ -28,6 +29,7 @@ class Candidate:
         unlinked: it has no link to its primary, or no full copy yet.
         failing: it can't write to its disk.
         difference: how its data differs from its primary's; empty if no difference is known.
+        lacks_index: it lacks a search index of its primary.
         older: it runs an older series than its primary, so it may have missed commands that it does not know.
         ahead: its clock is so far ahead of its primary's that keys would expire early.
     """
@@ -36,15 +38,23 @@ class Candidate:
     unlinked: bool = False
     failing: bool = False
     difference: str = ""
+    lacks_index: bool = False
     older: bool = False
     ahead: bool = False
 
     @classmethod
-    def of(cls, seat: Seat, view: ObservedServer, primary: ObservedServer, difference: str = "") -> Candidate:
-        """Judge a replica by what it and its primary report."""
-        unlinked = not view.primary_link_up or view.syncing
+    def of(
+        cls, seat: Seat, view: ObservedServer, primary: ObservedServer, difference: ReplicaDifference | None = None
+    ) -> Candidate:
+        """Judge a replica by what it and its primary report, and by their comparison."""
         return cls(
-            seat, unlinked, bool(view.failing), difference, is_older(view, primary), expires_early(view, primary)
+            seat,
+            unlinked=not view.primary_link_up or view.syncing,
+            failing=bool(view.failing),
+            difference=difference.text if difference is not None and difference.needs_copy else "",
+            lacks_index=difference is not None and difference.lacks_index,
+            older=is_older(view, primary),
+            ahead=expires_early(view, primary),
         )
 
     @classmethod
@@ -55,7 +65,7 @@ class Candidate:
     @property
     def flaws(self) -> tuple[bool, ...]:
         """Whether it has each flaw, the worst one first."""
-        return self.unlinked, self.failing, bool(self.difference), self.older, self.ahead
+        return self.unlinked, self.failing, bool(self.difference), self.lacks_index, self.older, self.ahead
 
 
 def is_older(server: ObservedServer, other: ObservedServer) -> bool:
@@ -79,7 +89,8 @@ def successor(
 def hand_over_before_kill(primary: Seat, best: Candidate | None) -> Failover | Hazard:
     """The failover from a primary that is about to be killed, or the hazard of killing it without one.
 
-    An older series or a wrong clock is no obstacle: that replica would be elected after the kill, with fewer writes.
+    A missing index, an older series or a wrong clock is no obstacle: that replica would be elected after the kill, with
+    fewer writes.
     """
     if best is None or best.unlinked or best.failing:
         return stranded(primary)

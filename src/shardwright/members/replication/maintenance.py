@@ -27,12 +27,16 @@ from shardwright.server.limits import replicas_to_write
 
 @dataclass(frozen=True, slots=True)
 class Member:
-    """One server of a shard. `offset` is its replication offset, `memory` the bytes that it uses."""
+    """One server of a shard. `offset` is its replication offset, `memory` the bytes that it uses.
+
+    `lacks_index`: whether it is known to lack a search index of its primary. See `with_lacking_indexes`.
+    """
 
     seat: Seat
     view: ObservedServer
     offset: int
     memory: int
+    lacks_index: bool = False
 
     @property
     def version(self) -> Version:
@@ -66,6 +70,15 @@ class Group:
     def beyond(self, host: str) -> list[Member]:
         """The members that stay up while this host is down."""
         return [member for member in self.members if member.seat.host != host]
+
+
+def with_lacking_indexes(groups: Sequence[Group], seats: Collection[Seat]) -> list[Group]:
+    """The groups, in which these replicas lack a search index. They take over only if no other replica can."""
+    marked = []
+    for group in groups:
+        replicas = tuple(replace(member, lacks_index=member.seat in seats) for member in group.replicas)
+        marked.append(replace(group, replicas=replicas))
+    return marked
 
 
 def stranded_hosts(groups: Sequence[Group]) -> set[str]:
@@ -139,8 +152,12 @@ def handovers(groups: Sequence[Group], host: str, waiting: Collection[str]) -> l
 
 
 def _candidates(group: Group, host: str) -> list[Candidate]:
-    candidates = (Candidate.of(member.seat, member.view, group.primary.view) for member in group.beyond(host))
-    return [candidate for candidate in candidates if not candidate.older]
+    candidates = []
+    for member in group.beyond(host):
+        candidate = Candidate.of(member.seat, member.view, group.primary.view)
+        if not candidate.older:
+            candidates.append(replace(candidate, lacks_index=member.lacks_index))
+    return candidates
 
 
 def _only_older(group: Group, host: str) -> PlanError:
@@ -157,12 +174,13 @@ def _only_older(group: Group, host: str) -> PlanError:
 def safe_successors(group: Group) -> list[Seat]:
     """The replicas that may take over for the sake of balance.
 
-    None is older than the primary, or newer than another member. On none would keys expire early.
+    None is older than the primary, or newer than another member. On none would keys expire early, and none lacks
+    a search index.
     """
     oldest = min(member.version.series for member in group.members)
     current = [member for member in group.replicas if member.version >= group.primary.version]
     on_time = [member for member in current if not expires_early(member.view, group.primary.view)]
-    return [member.seat for member in on_time if member.version.series == oldest]
+    return [member.seat for member in on_time if member.version.series == oldest and not member.lacks_index]
 
 
 def handover_hazards(groups: Sequence[Group], steps: Sequence[Failover]) -> list[Hazard]:

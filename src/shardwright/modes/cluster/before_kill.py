@@ -36,7 +36,7 @@ def plan_before_kill(topology: Topology, state: ClusterState, failing: Collectio
         if primary not in failing:
             continue
         candidates = [
-            Candidate.of(seat, views[seat], views[primary], state.differing.get(seat, ""))
+            Candidate.of(seat, views[seat], views[primary], state.differing.get(seat))
             for seat in in_sync
             if seat not in failing
         ]

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 
+from shardwright.members.replication.recopy import Differences
 from shardwright.members.replication.stranded_replicas import stranded_replicas
 from shardwright.model.endpoint import NodeId
 from shardwright.model.seat import Seat
@@ -174,7 +175,7 @@ class ClusterState:
     announce: Mapping[Seat, Mapping[str, str]] = field(default_factory=dict)
     refused: frozenset[tuple[Seat, str]] = frozenset()
     memory: Mapping[Seat, int] = field(default_factory=dict)
-    differing: Mapping[Seat, str] = field(default_factory=dict)
+    differing: Differences = field(default_factory=dict)
     storage_losses: Mapping[Seat, str] = field(default_factory=dict)
     own_settings: Mapping[Seat, Mapping[str, str]] = field(default_factory=dict)
     restarted: frozenset[Seat] = frozenset()

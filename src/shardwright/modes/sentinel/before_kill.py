@@ -27,7 +27,7 @@ def plan_before_kill(topology: Topology, state: State, failing: Collection[Seat]
         return Plan((), (stranded(primary, f"{silent[0]} does not answer"),))
     primary_view = state.servers[primary]
     candidates = [
-        Candidate.of(seat, view, primary_view, state.differing.get(seat, ""))
+        Candidate.of(seat, view, primary_view, state.differing.get(seat))
         for seat, view in state.servers.items()
         if view.primary == primary_view.at and seat not in failing
     ]

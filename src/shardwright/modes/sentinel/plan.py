@@ -23,7 +23,7 @@ from shardwright.members.replication.held_servers import (
     without_hold,
 )
 from shardwright.members.replication.older_replicas import refuse_older_replicas, refuse_stranding
-from shardwright.members.replication.recopy import recopy_hazards
+from shardwright.members.replication.recopy import recopy_hazards, to_recopy, with_copied_successors
 from shardwright.members.replication.silence_remedies import refusal_hint, unreached
 from shardwright.members.replication.sync_memory import require_sync_memory
 from shardwright.members.replication.takeover import takeover_hazards
@@ -91,6 +91,7 @@ def plan(topology: Topology, state: State) -> Plan:
     state = _without_stranded_holds(topology, state)
     leaving = tuple(leaving_phases(topology, state))
     rolled, hazards = rolling_restart(topology, state, primary)
+    state = replace(state, differing=with_copied_successors(state.differing, steps_of(rolled)))
     recopies, recopy_risks = _recopies(topology, state, primary)
     watches = tuple(_watches(topology, state, primary))
     watch = Phase("watch the primary", watches, Until.INTRODUCED, LIMIT, aim=Aim.WATCH)
@@ -228,10 +229,10 @@ def _recopies(topology: Topology, state: State, primary: Seat) -> tuple[list[Pha
     view = state.servers[primary]
     phases, hazards = list[Phase](), list[Hazard]()
     for seat in topology.nodes:
-        if seat in linked and seat in state.differing:
+        if seat in linked and seat in to_recopy(state.differing):
             require_sync_memory(primary, view.memory, state.memory.get(primary, 0))
             phases.append(Phase("copy again", (ForceFullResync(seat, primary),), Until.REPLICATING, COPY_LIMIT))
-            hazards += recopy_hazards(seat, state.differing[seat], primary, view, len(linked) - 1)
+            hazards += recopy_hazards(seat, state.differing[seat].text, primary, view, len(linked) - 1)
     return phases, hazards
 
 

@@ -12,6 +12,7 @@ from dataclasses import replace
 from shardwright.members.replication.clocks import expires_early
 from shardwright.members.replication.downtime import hazards_without_successor, write_pause_hazard
 from shardwright.members.replication.older_replicas import newer_members
+from shardwright.members.replication.recopy import without_index
 from shardwright.members.replication.resync import resync
 from shardwright.members.replication.roll import RollingShard, may_have_damaged_aof, restart_limit, roll
 from shardwright.members.replication.sync_memory import require_sync_memory
@@ -61,8 +62,8 @@ def rolling_restart(topology: Topology, state: State, primary: Seat) -> tuple[tu
         return tuple(phases), tuple(_unwatched_hazards(primary, state))
     asked = topology.asked_primary
     if asked is None and not leading.in_primary_zone and primary_zone(topology):
-        newer = newer_members(topology.nodes, state.servers, state.upgraded)
-        heirs = [seat for seat in in_primary_zone(topology.nodes) if seat not in newer]
+        unfit = {*newer_members(topology.nodes, state.servers, state.upgraded), *without_index(state.differing)}
+        heirs = [seat for seat in in_primary_zone(topology.nodes) if seat not in unfit]
         # The zone is not worth keys that expire early.
         heirs = [seat for seat in heirs if not expires_early(state.servers[seat], state.servers[leading])]
         if heirs and state.stranded.keys() <= state.upgraded:

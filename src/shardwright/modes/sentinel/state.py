@@ -9,6 +9,7 @@ from collections.abc import Collection, Mapping
 from dataclasses import dataclass, field
 
 from shardwright.members.replication.held_servers import is_held, is_unsynced
+from shardwright.members.replication.recopy import Differences
 from shardwright.members.replication.stranded_replicas import stranded_replicas
 from shardwright.model.endpoint import host_port
 from shardwright.model.seat import Seat
@@ -220,7 +221,7 @@ class State:
     refused: frozenset[tuple[Seat, str]] = frozenset()
     memory: Mapping[Seat, int] = field(default_factory=dict)
     departed: frozenset[Address] = frozenset()
-    differing: Mapping[Seat, str] = field(default_factory=dict)
+    differing: Differences = field(default_factory=dict)
     standalone: bool = False
     unmanaged: frozenset[Seat] = frozenset()
     supervised: frozenset[Seat] = frozenset()

@@ -12,6 +12,7 @@ from collections.abc import Collection
 from shardwright.members.replication.clocks import with_clock_hazards
 from shardwright.members.replication.hand_over import Candidate, successor
 from shardwright.members.replication.older_replicas import engine_ranks
+from shardwright.members.replication.recopy import possible_successors
 from shardwright.model.plan import Aim, Configure, Failover, Phase, Plan, Until
 from shardwright.model.seat import Seat
 from shardwright.model.sentinel_steps import EndFailover, Monitor
@@ -45,9 +46,10 @@ def next_primary(
     replicas = {seat: state.servers[seat] for seat in among or topology.nodes if seat != primary}
     if topology.asked_primary in replicas:
         return topology.asked_primary
-    preferred = [seat for seat, view in replicas.items() if view.settings.get(PRIORITY) == PREFERRED]
+    possible = possible_successors(replicas, state.differing)
+    preferred = [seat for seat in possible if replicas[seat].settings.get(PRIORITY) == PREFERRED]
     candidates = []
-    for seat in preferred or replicas:
+    for seat in preferred or possible:
         judge = Candidate.after_restart if seat in restarted else Candidate.of
         candidates.append(judge(seat, replicas[seat], state.servers[primary]))
     best = successor(candidates, engine_ranks(primary, topology.nodes, state.servers, state.upgraded))

@@ -7,6 +7,7 @@ all that its primary had written at the first look.
 from __future__ import annotations
 
 from collections.abc import Mapping
+from typing import NamedTuple
 
 from shardwright.members.replication.control.compare_keys import SECOND_LOOK
 from shardwright.members.replication.control.read_indexes import read_indexes
@@ -20,12 +21,36 @@ from shardwright.server.replies import number
 from shardwright.waiting import Wait
 
 
+class _Lacks(NamedTuple):
+    """In words, the indexes that a replica lacks, and those that its primary lacks."""
+
+    replica: str = ""
+    primary: str = ""
+
+    def __str__(self) -> str:
+        parts = [f"it lacks {self.replica}"] if self.replica else []
+        if self.primary:
+            parts.append(f"its primary lacks {self.primary}")
+        return "; ".join(parts)
+
+
+_EQUAL = _Lacks()
+_UNSETTLED = "its search indexes could not be compared: it lags, or they keep changing"
+
+
+def replicas_without_index(links: Links, context: WaitContext) -> dict[Seat, str]:
+    """The replicas that lack an index of their primaries, each with these indexes in words. Reads no key."""
+    samples = {replica: Sample(has_indexes=True) for replica in links}
+    compare_indexes(links, samples, context)
+    return {replica: sample.index_difference for replica, sample in samples.items() if sample.lacks_index}
+
+
 def compare_indexes(links: Links, samples: Mapping[Seat, Sample], context: WaitContext) -> None:
     """Note in the sample of each replica how its indexes differ, or why that stays unknown."""
     transport = context.transport
     with_indexes = {replica: primary for replica, primary in links.items() if samples[replica].has_indexes}
     first = _differences(with_indexes, transport)
-    suspects = {replica: primary for replica, primary in with_indexes.items() if first.get(replica) != ""}
+    suspects = {replica: primary for replica, primary in with_indexes.items() if first.get(replica) != _EQUAL}
     if not suspects:
         return
     infos = read_info(transport, set(suspects.values()), "replication")
@@ -34,28 +59,23 @@ def compare_indexes(links: Links, samples: Mapping[Seat, Sample], context: WaitC
     lagging = Wait(context.clock, TIMEOUT).still_missing(lambda: _lagging(suspects, goals, transport)) or ()
     second = _differences(suspects, transport)
     for replica in suspects:
-        sample, difference = samples[replica], second.get(replica)
-        if difference and difference == first.get(replica) and replica not in lagging:
-            sample.index_difference = difference
-        elif difference != "":
-            sample.failure = (
-                sample.failure or "its search indexes could not be compared: it lags, or they keep changing"
-            )
+        sample, lacks = samples[replica], second.get(replica)
+        if lacks == _EQUAL:
+            continue
+        if lacks is not None and lacks == first.get(replica) and replica not in lagging:
+            sample.index_difference, sample.lacks_index = str(lacks), bool(lacks.replica)
+        else:
+            sample.failure = sample.failure or _UNSETTLED
 
 
-def _differences(links: Links, transport: Transport) -> dict[Seat, str]:
-    """How the indexes of each replica differ; empty if they don't. It is left out if one of the two is silent."""
+def _differences(links: Links, transport: Transport) -> dict[Seat, _Lacks]:
+    """How the indexes of each replica differ. It is left out if one of the two is silent."""
     indexes = read_indexes({*links, *links.values()}, transport) if links else {}
     differences = {}
     for replica, primary in links.items():
-        if replica not in indexes or primary not in indexes:
-            continue
-        parts = []
-        if lacked := lacked_indexes(indexes[replica], indexes[primary]):
-            parts.append(f"it lacks {lacked}")
-        if extra := lacked_indexes(indexes[primary], indexes[replica]):
-            parts.append(f"its primary lacks {extra}")
-        differences[replica] = "; ".join(parts)
+        if replica in indexes and primary in indexes:
+            ours, theirs = indexes[replica], indexes[primary]
+            differences[replica] = _Lacks(lacked_indexes(ours, theirs), lacked_indexes(theirs, ours))
     return differences
 
 

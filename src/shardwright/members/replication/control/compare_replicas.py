@@ -17,7 +17,7 @@ from shardwright.members.replication.control.compare_keys import SECOND_LOOK, Co
 from shardwright.members.replication.control.key_digests import oversized_note
 from shardwright.members.replication.control.sample_replicas import Counts, Links, Sample
 from shardwright.members.replication.control.save_files import WaitContext
-from shardwright.members.replication.recopy import recopy_hint
+from shardwright.members.replication.recopy import Differences, ReplicaDifference, recopy_hint
 from shardwright.model.option_words import ENVIRONMENT
 from shardwright.model.progress import PhaseProgress, reporting
 from shardwright.model.report import Finding, Severity
@@ -45,6 +45,11 @@ class _Result:
     keys: list[Difference] = field(default_factory=list)
 
     @property
+    def has_other_keys(self) -> bool:
+        """Whether more than its search indexes differ."""
+        return bool(self.sample.errors or self.sample.counts or self.keys)
+
+    @property
     def difference(self) -> str:
         """A sentence that says how the replica differs; empty if no difference was found."""
         parts = []
@@ -70,9 +75,14 @@ class ReplicaComparison(NamedTuple):
     ended: float
 
     @property
-    def differing(self) -> dict[Seat, str]:
-        """The replicas that differ from their primaries, each with a sentence that says how."""
-        return {result.comparison.replica: result.difference for result in self.results if result.difference}
+    def differing(self) -> Differences:
+        """The replicas that differ from their primaries, and how."""
+        differing = {}
+        for result in self.results:
+            if result.difference:
+                difference = ReplicaDifference(result.difference, result.has_other_keys, result.sample.lacks_index)
+                differing[result.comparison.replica] = difference
+        return differing
 
 
 def compare_replicas(links: Links, context: WaitContext, *, deep: bool = False) -> ReplicaComparison:
@@ -81,9 +91,10 @@ def compare_replicas(links: Links, context: WaitContext, *, deep: bool = False) 
     return ReplicaComparison(links, deep, results, context.clock.now())
 
 
-def differing_replicas(links: Links, context: WaitContext, *, deep: bool = False) -> dict[Seat, str]:
-    """See `ReplicaComparison.differing`."""
-    return compare_replicas(links, context, deep=deep).differing
+def differing_replicas(links: Links, context: WaitContext) -> dict[Seat, ReplicaDifference]:
+    """The replicas that must not stand in for their primaries, by a sample: they have other keys, or lack an index."""
+    differing = compare_replicas(links, context).differing
+    return {seat: how for seat, how in differing.items() if how.needs_copy or how.lacks_index}
 
 
 def replica_findings(
@@ -182,7 +193,8 @@ def _findings(result: _Result, *, deep: bool) -> Iterator[Finding]:
     if deep and comparison.unreadable and not failure:
         failure = f"{count(comparison.unreadable, 'read')} met keys that the servers do not serve"
     if result.difference:
-        yield Finding("replica-differs", Severity.ERROR, replica, result.difference, recopy_hint(deep=deep))
+        hint = recopy_hint(deep=deep and result.has_other_keys)
+        yield Finding("replica-differs", Severity.ERROR, replica, result.difference, hint, result.has_other_keys)
     elif failure:
         text = f"{replica} was not compared in full: {printable(failure)}"
         hint = f"fix that; then: shardwright verify {ENVIRONMENT}" + (" --deep" if deep else "")

@@ -46,6 +46,7 @@ class Sample:
         long_names: keys that were left out, because their names are too long.
         has_indexes: whether it or its primary has search indexes.
         index_difference: how these differ, once `compare_indexes` has confirmed that.
+        lacks_index: whether the replica lacks one of them.
     """
 
     failure: str = ""
@@ -57,6 +58,7 @@ class Sample:
     long_names: int = 0
     has_indexes: bool = False
     index_difference: str = ""
+    lacks_index: bool = False
 
 
 def sample_replicas(links: Links, transport: Transport) -> dict[Seat, Sample]:

@@ -23,6 +23,7 @@ from shardwright.members.replication.control.compare_replicas import (
 )
 from shardwright.members.replication.control.copy_buffers import with_buffer_hazards
 from shardwright.members.replication.control.server_work import ServerWork
+from shardwright.members.replication.recopy import Differences, with_allowed_copies
 from shardwright.members.replication.stale_plan import refuse_stale_plan
 from shardwright.members.run_context import RunContext
 from shardwright.members.security.password_phases import has_restarts
@@ -34,7 +35,7 @@ from shardwright.model.saved_plan import SavedPlan
 from shardwright.model.seat import Seat
 from shardwright.model.spec_change import Layout
 from shardwright.modes.cluster.control.migration.move_hazards import with_move_hazards
-from shardwright.modes.cluster.control.migration.redis_atomic_tasks import await_tasks
+from shardwright.modes.cluster.control.migration.redis_atomic_tasks import await_deferred_trims, await_tasks
 from shardwright.modes.cluster.control.migration.valkey_atomic import await_running
 from shardwright.modes.cluster.control.observation.hidden_keys import refuse_restart_with_hidden_keys
 from shardwright.modes.cluster.control.observation.observe import read_state, refit
@@ -142,7 +143,7 @@ def converge(
     if await_earlier_run(topology, first, context):
         first = await_views(topology, context)
     comparison = compare_replicas(first.links, context, deep=context.deep)
-    differing = comparison.differing
+    differing = with_allowed_copies(comparison.differing, comparison.links, context.allowed)
     if differing or context.deep:  # that took some time
         first = await_views(topology, context)
     topology, state = refit(topology, first, context.transport)
@@ -236,7 +237,7 @@ def _phases(
         made = plan(topology, outcome.state)
         if late := _differing_successors(made, context):
             seen = await_views(topology, context)
-            outcome.state = replace(_with_outdated(topology, seen, known, context), differing=differing | late)
+            outcome.state = replace(_with_outdated(topology, seen, known, context), differing={**differing, **late})
             made = plan(topology, outcome.state)
     raise ApplyError(
         "does-not-converge",
@@ -257,17 +258,21 @@ def _roles(state: ClusterState) -> dict[Seat, str]:
     return dict.fromkeys(state.links, "replica") | dict.fromkeys(primaries, "primary")
 
 
-def _still_differing(before: ClusterState, phase: Phase, after: ClusterState) -> dict[Seat, str]:
-    """The replicas that differed before the phase, unless it has reset them, or they follow another primary now."""
+def _still_differing(before: ClusterState, phase: Phase, after: ClusterState) -> Differences:
+    """The replicas that differed before the phase, unless it has reset them, or they follow another primary now.
+
+    A new primary brings no missing index along, so that difference stays.
+    """
     reset = {step.node for step in phase.steps if isinstance(step, Reset)}
     differing = {}
     for seat, difference in before.differing.items():
-        if seat not in reset and after.links.get(seat) == before.links.get(seat):
+        has_same_primary = after.links.get(seat) == before.links.get(seat)
+        if seat not in reset and (has_same_primary or not difference.needs_copy):
             differing[seat] = difference
     return differing
 
 
-def _differing_successors(made: Plan, context: RunContext) -> dict[Seat, str]:
+def _differing_successors(made: Plan, context: RunContext) -> Differences:
     """The replicas that the next phase would promote, and that differ from their primaries."""
     links = {step.node: step.primary for step in steps_of(made.phases[:1]) if isinstance(step, Failover)}
     return differing_replicas(links, context)
@@ -354,8 +359,9 @@ def await_earlier_run(topology: Topology, state: ClusterState, context: RunConte
     migrated = bool(sources) and await_running(sources, context.transport, context.clock, context.progress)
     if importing := [seat for seat, view in state.views.items() if view.migrating]:
         await_tasks(importing, context)
+    trimmed = await_deferred_trims(state.views, context)
     if not _shakes_hands(state):
-        return migrated or bool(importing)
+        return migrated or trimmed or bool(importing)
     wait = Wait(context.clock, HANDSHAKE_LIMIT, 0.1)
     wait.still_missing(lambda: _shakes_hands(read_state(topology, context.transport)))
     return True

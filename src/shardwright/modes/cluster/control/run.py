@@ -13,12 +13,14 @@ from shardwright.errors import ShardwrightError
 from shardwright.members.replication.clocks import with_clock_hazards
 from shardwright.members.replication.control.await_saved import await_saved_for_proof
 from shardwright.members.replication.control.compare_replicas import (
+    compare_replicas,
     differing_replicas,
 )
 from shardwright.members.replication.control.copy_buffers import with_buffer_hazards
 from shardwright.members.replication.control.distance import distance
 from shardwright.members.replication.control.server_work import ServerWork
 from shardwright.members.replication.held_servers import RELEASE_LIMIT, still_held
+from shardwright.members.replication.recopy import with_allowed_copies
 from shardwright.members.replication.stale_plan import refuse_stale_plan
 from shardwright.members.run_context import RunContext
 from shardwright.members.security.control.password_rotation import refused
@@ -123,8 +125,8 @@ def _foreseen(
             fitted, state = refit(topology, await_views(topology, replace(context, transport=transport)), transport)
     coming = {seat for seat, view in (*state.views.items(), *state.resting.items()) if view.is_expected}
     fitted = with_used_spares(fitted, state, transport, context.allowed)
-    differing = differing_replicas(state.links, replace(context, transport=transport), deep=context.deep)
-    state = replace(state, differing=differing)
+    comparison = compare_replicas(state.links, replace(context, transport=transport), deep=context.deep)
+    state = replace(state, differing=with_allowed_copies(comparison.differing, comparison.links, context.allowed))
     basis_of = basis(fitted, state)
     if context.supervisor is None:
         expected = outdated_by_view(fitted, state)

@@ -29,6 +29,7 @@ from dataclasses import replace
 
 from shardwright.members.replication.consent import require_consent
 from shardwright.members.replication.older_replicas import refuse_older_replicas, refuse_stranding
+from shardwright.members.replication.recopy import with_copied_successors
 from shardwright.members.replication.takeover import takeover_hazards
 from shardwright.members.settings.resize import waiting_settings_phase
 from shardwright.members.settings.setting_hazards import setting_hazards
@@ -76,12 +77,19 @@ __all__ = ["Assignment", "assign", "plan", "require_consent", "still_settling"]
 def plan(topology: Topology, state: ClusterState) -> Plan:
     """Plan the steps that turn `state` into `topology`.
 
-    If nodes must be promoted or reset, the later phases are planned on the state that this will leave.
+    If nodes must be promoted or reset, the later phases are planned on the state that this will leave. A replica
+    that would take over without a search index is among those that are reset.
 
     Raises:
         ObservationError: a node of the topology gave no view (``nodes-silent``).
         PlanError: no safe plan exists. The code says why, the message names the nodes, and the hint says what to do.
     """
+    made = _plan(topology, state)
+    differing = with_copied_successors(state.differing, made.steps)
+    return made if differing == state.differing else plan(topology, replace(state, differing=differing))
+
+
+def _plan(topology: Topology, state: ClusterState) -> Plan:
     vanished = tuple(hazard for hazard in vanished_hazards(topology, state) if hazard.code != HazardKind.LOSES_SHARD)
     rivals = rivals_phase(state)
     refuse_unsafe_state(topology, replace(state, disputes=()) if rivals else state)
@@ -89,18 +97,18 @@ def plan(topology: Topology, state: ClusterState) -> Plan:
     if rivals:
         return Plan((rivals,), vanished, print_of)
     if promotions := promotion_phases(state):
-        later = plan(topology, after_promotions(state))
+        later = _plan(topology, after_promotions(state))
         return Plan((*promotions, *later.phases), later.hazards, print_of)
     buffers, relieved = buffers_phase(topology, state)
     if buffers is not None:
-        later = plan(topology, relieved)
+        later = _plan(topology, relieved)
         risks = (*later.hazards, *setting_hazards(topology, state.working_views, state.data_of))
         return Plan((buffers, *later.phases), tuple(dict.fromkeys(risks)), print_of)
     giving_up, lost, remaining = give_up_lost_shards_phase(state)
     detaching = detach_empty_replicas_phase(state) or orphaned_spares_phase(topology, state)
     resets, hazards = (detaching, ()) if detaching else reset_phase(topology, remaining)
     if resets is not None:
-        later = plan(topology, after_resets(state, [step.node for step in resets.steps], topology.spares))
+        later = _plan(topology, after_resets(state, [step.node for step in resets.steps], topology.spares))
         return Plan((resets, *later.phases), tuple(dict.fromkeys((*vanished, *hazards, *later.hazards))), print_of)
     state = without_stranded_holds(topology, remaining)
     phases, hazards = _phases(topology, state)

@@ -22,6 +22,7 @@ from collections.abc import Mapping, Sequence
 from shardwright.errors import OptionError
 from shardwright.members.replication.clocks import expires_early
 from shardwright.members.replication.older_replicas import newer_members
+from shardwright.members.replication.recopy import without_index
 from shardwright.members.replication.zones import in_primary_zone
 from shardwright.model.plan import Failover, Phase, Until
 from shardwright.model.seat import Seat
@@ -91,10 +92,10 @@ def _able_replicas(topology: Topology, state: ClusterState, rolled: RollingResta
     for shard in topology.shards:
         primary = rolled.leading[shard.name]
         ready = shard.members if all_are_ready else _ready_replicas(shard, state, primary)
-        newer = newer_members(shard.members, views, state.upgraded)
+        unfit = {primary, *newer_members(shard.members, views, state.upgraded), *without_index(state.differing)}
         # A better spread is not worth keys that expire early.
         on_time = [seat for seat in ready if not expires_early(views[seat], views[primary])]
-        able[shard.name] = [seat for seat in on_time if seat != primary and seat not in newer]
+        able[shard.name] = [seat for seat in on_time if seat not in unfit]
     return able
 
 

@@ -20,7 +20,7 @@ from __future__ import annotations
 from collections.abc import Collection, Iterator
 from dataclasses import replace
 
-from shardwright.members.replication.recopy import recopy_hazards
+from shardwright.members.replication.recopy import recopy_hazards, to_recopy
 from shardwright.members.replication.sync_memory import require_sync_memory
 from shardwright.model.endpoint import NodeId
 from shardwright.model.hazard_kind import HazardKind
@@ -55,9 +55,9 @@ def reset_phase(topology: Topology, state: ClusterState) -> tuple[Phase | None, 
             node = state.nodes[shard.primary]
             steps.append(Reset(node.seat, 0))
             hazards.extend(last_copy(node, state))
-    links = state.links
+    recopied = to_recopy(state.differing) & state.links.keys()
     for seat in topology.nodes:
-        if seat in state.differing and seat in links and all(step.node != seat for step in steps):
+        if seat in recopied and all(step.node != seat for step in steps):
             steps.append(Reset(seat, 0))
             hazards.extend(_recopy_hazards(seat, state))
     if not steps:
@@ -69,14 +69,15 @@ def _recopy_hazards(replica: Seat, state: ClusterState) -> Iterator[Hazard]:
     links = state.links
     primary = state.nodes[links[replica]]
     require_sync_memory(primary.seat, primary.view.memory_used, state.memory.get(primary.seat, 0))
-    others = sum(1 for seat in links if links[seat] == primary.seat and seat not in state.differing)
-    return recopy_hazards(replica, state.differing[replica], primary.seat, primary.view, others)
+    others = sum(1 for seat in links.keys() - to_recopy(state.differing) if links[seat] == primary.seat)
+    return recopy_hazards(replica, state.differing[replica].text, primary.seat, primary.view, others)
 
 
 def after_resets(state: ClusterState, emptied: Collection[Seat], spares: Collection[Seat] = ()) -> ClusterState:
     """The state after these nodes are reset: each is alone and empty, and has a new ID."""
     views = {**state.views, **state.resting}
-    return with_views(state, {seat: view_after_reset(views[seat]) for seat in emptied}, spares)
+    after = with_views(state, {seat: view_after_reset(views[seat]) for seat in emptied}, spares)
+    return replace(after, differing={seat: how for seat, how in state.differing.items() if seat not in emptied})
 
 
 def view_after_reset(view: NodeView) -> NodeView:

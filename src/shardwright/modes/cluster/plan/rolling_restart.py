@@ -19,6 +19,7 @@ from dataclasses import dataclass
 from shardwright.members.replication.downtime import LEAVE_RUNNING, hazards_without_successor, write_pause_hazard
 from shardwright.members.replication.hand_over import Candidate, successor
 from shardwright.members.replication.older_replicas import engine_ranks
+from shardwright.members.replication.recopy import possible_successors
 from shardwright.members.replication.roll import START_LIMIT, RollingShard, may_have_damaged_aof, restart_limit, roll
 from shardwright.members.replication.sync_memory import require_sync_memory
 from shardwright.members.replication.takeover import may_have_foreign_commands
@@ -131,10 +132,9 @@ def _rolling_shard(shard: Shard, primary: Seat, state: ClusterState, outdated: C
     """Outdated replicas restart before the failover, so most of their present flaws do not count."""
     views = {seat: state.nodes[seat].view for seat in shard.members}
     candidates = []
-    for seat in shard.members:
-        if seat != primary:
-            judge = Candidate.after_restart if seat in outdated else Candidate.of
-            candidates.append(judge(seat, views[seat], views[primary]))
+    for seat in possible_successors([seat for seat in shard.members if seat != primary], state.differing):
+        judge = Candidate.after_restart if seat in outdated else Candidate.of
+        candidates.append(judge(seat, views[seat], views[primary]))
     best = successor(candidates, engine_ranks(primary, shard.members, views, state.upgraded))
     return RollingShard(shard.members, primary, best.seat if best is not None else None)
 

@@ -6,7 +6,7 @@ wait has a time limit.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Callable, Iterable
 from dataclasses import dataclass, replace
 from itertools import count
 
@@ -22,6 +22,7 @@ from shardwright.members.replication.control.compare_replicas import (
 from shardwright.members.replication.control.copy_buffers import with_buffer_hazards
 from shardwright.members.replication.control.server_work import ServerWork
 from shardwright.members.replication.held_servers import RELEASE_LIMIT, still_held
+from shardwright.members.replication.recopy import Differences, with_allowed_copies
 from shardwright.members.replication.stale_plan import refuse_unreviewed
 from shardwright.members.replication.stranded_replicas import RELINK_LIMIT
 from shardwright.members.run_context import RunContext
@@ -108,7 +109,7 @@ def converge(
     """
     state = await_settled(topology, context)
     comparison = compare_replicas(state.links, context, deep=context.deep)
-    differing = comparison.differing
+    differing = with_allowed_copies(comparison.differing, comparison.links, context.allowed)
     if differing or context.deep:  # that took some time
         state = await_settled(topology, context, repairing=bool(unsettled(state)))
     if saved_plan is not None:  # a failover or another change may have happened since the plan was checked
@@ -144,7 +145,7 @@ def converge(
         made = plan(topology, _judged(topology, state, consented, differing, context))
         successors = {step.node: step.primary for step in steps_of(made.phases[:1]) if isinstance(step, Failover)}
         if late := differing_replicas(successors, context):
-            differing, state = differing | late, await_settled(topology, context)
+            differing, state = {**differing, **late}, await_settled(topology, context)
             made = plan(topology, _judged(topology, state, consented, differing, context))
     state = await_contact("replicas", CONTACT_LIMIT, topology, context)
     if await_saved_for_proof(state.staying, context):
@@ -168,7 +169,7 @@ def _roles(state: State) -> dict[Seat, str]:
 
 
 def _judged(
-    topology: Topology, state: State, known: RestartNeeds, differing: Mapping[Seat, str], context: RunContext
+    topology: Topology, state: State, known: RestartNeeds, differing: Differences, context: RunContext
 ) -> State:
     """The state for the planner. It lists servers that need a restart only if this run may restart them."""
     state = replace(with_clients(topology, state, context.transport), differing=differing)

@@ -12,11 +12,12 @@ from shardwright.members.replication.consent import require_consent
 from shardwright.members.replication.control.await_saved import await_saved_for_proof
 from shardwright.members.replication.control.compare_replicas import (
     ReplicaComparison,
-    differing_replicas,
+    compare_replicas,
     replica_findings,
 )
 from shardwright.members.replication.control.copy_buffers import with_buffer_hazards
 from shardwright.members.replication.control.large_keys import large_key_findings
+from shardwright.members.replication.recopy import with_allowed_copies
 from shardwright.members.replication.stale_plan import unreviewed
 from shardwright.members.run_context import RunContext
 from shardwright.members.security.password_phases import closes_before_restarts, with_closing
@@ -118,7 +119,8 @@ def preview_plan(topology: Topology, context: RunContext, new: NewProcesses | No
         state = known.add(topology, state) if context.restart else state
     state = with_new_members(topology, state, new)
     restarts, expected = rejected_sentinels.forecast(topology, state, context)
-    expected = replace(expected, differing=differing_replicas(state.links, context, deep=context.deep))
+    comparison = compare_replicas(state.links, context, deep=context.deep)
+    expected = replace(expected, differing=with_allowed_copies(comparison.differing, comparison.links, context.allowed))
     made = with_early_expiry(plan(topology, with_clients(topology, expected, context.transport)), state)
     made = with_buffer_hazards(made, state.servers, lambda _: topology.name, topology.settings, context)
     rest = (*made.phases, *logins.after)

@@ -16,7 +16,6 @@ from collections import deque
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
 
-from shardwright.engines.known_modules import SEARCH
 from shardwright.engines.product import Capability
 from shardwright.errors import ApplyError
 from shardwright.members.replication.control.bandwidth import BandwidthLimit
@@ -27,6 +26,7 @@ from shardwright.model.seat import Seat
 from shardwright.model.slot_steps import MigrateSlots
 from shardwright.model.wire import Answer, Command, ReplyError, Silence
 from shardwright.model.wording import count
+from shardwright.modes.cluster.control.migration.redis_atomic_indexes import ArrivingIndexes
 from shardwright.modes.cluster.control.migration.redis_atomic_replicas import await_copies
 from shardwright.modes.cluster.control.migration.redis_atomic_tasks import (
     LIMIT,
@@ -46,7 +46,6 @@ from shardwright.modes.cluster.control.observation.databases import count_outsid
 from shardwright.modes.cluster.migration_commands import DESCRIBE_IMPORT_COMMANDS, LIST_TASKS, import_slots
 from shardwright.modes.cluster.server_features import supports
 from shardwright.modes.cluster.state import ClusterState
-from shardwright.server.modules import loaded_module
 from shardwright.server.replies import number, parse_fields, printable
 from shardwright.server.work import move_work
 from shardwright.waiting import Wait
@@ -92,7 +91,7 @@ class SlotImports:
         """Import what `steps` plan to import. Returns the moves that are left, each with the step that it stands for.
 
         Raises:
-            ApplyError: ``replicas-unconfirmed``; ``step-refused`` if a target has dropped keys.
+            ApplyError: ``replicas-unconfirmed``; ``step-refused`` if a target has dropped keys, or can't save an index.
         """
         able = {seat for seat, view in self._before.views.items() if supports(view, Capability.ATOMIC_SLOT_IMPORT)}
         if sources := able.intersection(step.node for step in steps):
@@ -127,6 +126,7 @@ class SlotImports:
             room = min(room, pace.share(WINDOW, len(targets)))
             self._queues[step] = deque(windows(step, room, self._transport, probe=True))
             self._total += len(step.slots)
+        indexes = ArrivingIndexes(targets, self._before, self._context)
         self._failure = await_copies({step.target for step in self._queues}, self._before, self._context)
         while self._queues and not self._failure:
             chosen = self._next_windows()
@@ -134,10 +134,9 @@ class SlotImports:
             self._await_ends(self._start(chosen))
             receivers = {window.step.target for window in chosen}
             self._failure = self._failure or await_copies(receivers, self._before, self._context)
+            indexes.save(receivers)
             pace.spend(sum(window.size for window in chosen))
-        views = self._before.views
-        if searching := {step.node for step in steps if loaded_module(views[step.node].modules, SEARCH)}:
-            await_deferred_trims(sorted(searching), self._context)
+        await_deferred_trims({step.node: self._before.views[step.node] for step in steps}, self._context)
 
     def _obstacles(self, targets: Sequence[Seat]) -> dict[Seat, str]:
         """The targets on which an import would lose keys, and why. Redis would report no error."""

@@ -6,21 +6,25 @@ the run that started it, and a target retries a failed import every second, for 
 
 from __future__ import annotations
 
-from collections.abc import Collection
+from collections.abc import Collection, Mapping
 from dataclasses import dataclass
 
+from shardwright.engines.known_modules import SEARCH
+from shardwright.engines.product import Capability
 from shardwright.members.run_context import RunContext
 from shardwright.model.plan import Phase, PhaseKind, Until
 from shardwright.model.seat import Seat
 from shardwright.model.slot_steps import CancelImport
 from shardwright.model.slots import SlotSet
-from shardwright.model.wire import Answer, Reply, Silence
+from shardwright.model.wire import Answer, Command, Reply, Silence
 from shardwright.modes.cluster.commands import commands
-from shardwright.modes.cluster.control.observation.databases import count_outside
-from shardwright.modes.cluster.control.observation.observe import observe
 from shardwright.modes.cluster.migration_commands import LIST_TASKS, cancel_task
+from shardwright.modes.cluster.observation import NodeView
+from shardwright.modes.cluster.server_features import supports
 from shardwright.ports import Transport
-from shardwright.server.replies import number, parse_fields, printable
+from shardwright.server.load import ServerLoad
+from shardwright.server.modules import loaded_module
+from shardwright.server.replies import info_of, number, parse_fields, printable
 from shardwright.waiting import Wait
 
 LIMIT = 3600.0
@@ -32,6 +36,8 @@ RETRIES = 3
 TIMEOUT = 30.0
 """Seconds for one exchange."""
 PHASE = "move slots"
+_TRIM_DISABLED = "Trim is disabled by module"
+_COUNT_TWICE: tuple[Command, ...] = (("MULTI",), ("DBSIZE",), ("INFO", "keyspace"), ("EXEC",))
 _STARTING = frozenset(
     {"none", "connecting", "auth-reply", "send-handshake", "handshake-reply", "send-syncslots", "syncslots-reply"}
 )
@@ -65,7 +71,9 @@ class Task:
 
     def why_stuck(self, waited: float) -> str:
         """Why a running import should be cancelled, after `waited` seconds; empty if it should not."""
-        if self.retries >= RETRIES and self.state == "failed":
+        # After each move, RediSearch makes its server refuse the next one for up to 5 s.
+        awaits_module = _TRIM_DISABLED in self.error and waited < START_LIMIT
+        if self.retries >= RETRIES and self.state == "failed" and not awaits_module:
             return f"it failed {self.retries + 1} times: {self.error}"
         if waited >= LIMIT or (waited >= START_LIMIT and self.state in _STARTING):
             return f"its state is {self.state!r} after {waited:.0f} s" + (f": {self.error}" if self.error else "")
@@ -131,24 +139,36 @@ def await_trim(target: Seat, context: RunContext) -> None:
     Wait(context.clock, START_LIMIT, 0.05).still_missing(trims)
 
 
-def await_deferred_trims(sources: Collection[Seat], context: RunContext) -> None:
-    """Wait until each of these sources has deleted the keys that have left it, or reports that it is doing so.
+def await_deferred_trims(views: Mapping[Seat, NodeView], context: RunContext) -> bool:
+    """Wait until these servers have deleted the keys that have left them. Returns whether any still had some.
 
     RediSearch defers that for some seconds, until its older queries have ended. Redis does not report a deferred
-    deletion, so until then these keys would look like the only copies.
+    deletion, so these keys would look like the only copies.
     """
+    seats = []
+    for seat, view in views.items():
+        is_primary = view.myself.primary_id is None
+        if is_primary and loaded_module(view.modules, SEARCH) and supports(view, Capability.ATOMIC_SLOT_IMPORT):
+            seats.append(seat)
 
     def still_deferred() -> str:
-        views = observe(context.transport, sources, ()).views
-        idle = {seat: view for seat, view in views.items() if view.myself.primary_id is None and not view.trimming}
-        owned = {seat: view.myself.slots for seat, view in idle.items()}
-        loads = {seat: view.load for seat, view in idle.items()}
-        for seat, keys in count_outside(owned, loads, context.transport, TIMEOUT).items():
-            if keys:
+        for seat, answer in context.transport.ask(dict.fromkeys(seats, _COUNT_TWICE), timeout=TIMEOUT).items():
+            if _has_departed_keys(answer):
                 return f"{seat} has yet to delete the keys that have moved"
         return ""
 
+    if not seats or not still_deferred():
+        return False
     Wait(context.clock, START_LIMIT, 0.5, progress=context.progress, phase=PHASE).still_missing(still_deferred)
+    return True
+
+
+def _has_departed_keys(answer: Answer) -> bool:
+    """Judge the answer to `_COUNT_TWICE`. DBSIZE leaves out the keys that are due for deletion, but INFO counts them."""
+    match None if isinstance(answer, Silence) else answer[-1]:
+        case [int(served), bytes(info)]:
+            return sum(ServerLoad.of(info_of(info)).databases.values()) > served
+    return False
 
 
 def await_tasks(seats: Collection[Seat], context: RunContext) -> bool:

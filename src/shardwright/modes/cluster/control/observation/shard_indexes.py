@@ -18,19 +18,19 @@ from shardwright.model.wording import count, listed
 from shardwright.modes.cluster.observation import Role
 from shardwright.modes.cluster.state import ClusterState
 from shardwright.ports import Clock, Transport
-from shardwright.server.modules import lacked_indexes, loaded_module
+from shardwright.server.modules import lacked_indexes, may_have_module
 
 _CREATE_AGAIN = (
     "note the definition with FT.INFO on a primary that has the index. Drop the index on each such primary with "
-    "FT.DROPINDEX, but without DD, which deletes the documents. Then send its FT.CREATE to each primary that lacks it"
+    "FT.DROPINDEX, but without DD, which deletes the documents. Then send its FT.CREATE to each primary that lacks it. "
+    "With the coordinator of valkey-search, first verify again after 40 s: it brings indexes by itself"
 )
 
 
 def index_findings(name: str, state: ClusterState, transport: Transport, clock: Clock) -> Iterator[Finding]:
     """An error for each slot owner that lacks an index which another one has. `name` is that of the cluster."""
     owners = [node for node in state.nodes.values() if node.role is Role.PRIMARY and node.slots]
-    # A server that does not list its modules may have this one.
-    seats = [node.seat for node in owners if node.view.modules is None or loaded_module(node.view.modules, SEARCH)]
+    seats = [node.seat for node in owners if may_have_module(node.view.modules, SEARCH)]
     if not seats:
         return
     indexes = read_indexes(seats, transport)
