@@ -7,7 +7,8 @@ without_rules() { # RULE...: copies its input, without these rules in the lines 
     sed -e :again -e "$edits" -e 't again'
 }
 
-# The file's comments say which engine or module a rule needs. In them, 804 stands for version 8.4.
+# The file's comments say which engine or module a rule needs, and which command's name that must contain.
+# In them, 804 stands for version 8.4.
 fit_rules() ( # FILE PROGRAM...: removes the rules that the first of these programs to exist would reject
     file=$1
     shift
@@ -21,6 +22,10 @@ fit_rules() ( # FILE PROGRAM...: removes the rules that the first of these progr
     lacked=$(grep '^# only-' "$file" | while read -r _ kind needed rules; do
         if [ "$kind" = only-with ]; then
             [ "${loaded#*"loadmodule $needed "}" != "$loaded" ] || echo "$rules"
+        elif [ "$kind" = only-naming ]; then
+            searched=${needed#*:}
+            # Not -F: with that, some builds of BusyBox find nothing in a binary.
+            grep -qs "${needed%%:*}" "${searched:-$(command -v "$program")}" || echo "$rules"
         elif [ "$kind" = only-without ]; then
             [ "$needed" != "$product" ] || echo "$rules"
         elif [ "${needed%-*}" = "$product" ] && [ "$series" -lt "${needed#*-}" ]; then

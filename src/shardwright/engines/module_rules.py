@@ -6,10 +6,11 @@ of a name says which module it needs. A trial server with that module then judge
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterator, Sequence
 
-from shardwright.engines.acl_roles import Role, command_of, conditional_rules, first_series
-from shardwright.engines.known_modules import KNOWN, OLD_SEARCH
+from shardwright.engines.acl_roles import Role, command_of, conditional_rules, first_series, names
+from shardwright.engines.known_modules import KNOWN
 from shardwright.engines.version import Version, VersionRange
 from shardwright.model.rule_need import RuleNeed, Series
 from shardwright.model.server_modules import Module
@@ -33,6 +34,8 @@ _PREFIXES = {
 _WITH_CATEGORIES = (("redis", (7, 4)), ("valkey", (8, 0)))
 """From these series on, a module can add a category."""
 _ANY = tuple((product, OLDEST) for product in PRODUCTS)
+_VECTOR_SETS = re.compile("v(add|card|dim|emb|getattr|info|ismember|links|randmember|range|rem|setattr|sim)")
+_VECTOR_SIGN = "VISMEMBER"
 
 
 def module_named_by(rule: str) -> str:
@@ -56,7 +59,8 @@ def need_of(product: str, rule: str, modules: Sequence[Module]) -> RuleNeed | No
         return None
     if first is not None:
         firsts = ((name, _first_series(name, rule)) for name in PRODUCTS)
-        return RuleNeed(rule, tuple((name, series) for name, series in firsts if series is not None))
+        since = tuple((name, series) for name, series in firsts if series is not None)
+        return RuleNeed(rule, since, sign=_VECTOR_SIGN if _VECTOR_SETS.fullmatch(rule[1:].lower()) else "")
     if needed := providers(rule, modules):
         return RuleNeed(rule, _WITH_CATEGORIES if rule[1] == "@" else _ANY, needed)
     return None
@@ -70,19 +74,23 @@ def is_too_new(product: str, version: Version, rule: str) -> bool:
     return first is not None and version.series < first
 
 
+def every_rule() -> Iterator[str]:
+    """Both rules for each command and category that has a first version."""
+    for name in (*names(), *CATEGORIES):
+        yield from (f"+{name}", f"-{name}")
+
+
 def role_needs(role: Role, product: str, versions: VersionRange, modules: Sequence[Module]) -> Iterator[RuleNeed]:
     """The rules that a role adds on those servers that know them, as far as `versions` and `modules` allow such servers."""
     for row in conditional_rules(role):
-        series = Version.parse(row["since"]).series
-        if row["product"] != product or (versions.high is not None and versions.high <= Version(*series)):
+        since = {name: Version.parse(text).series for name, text in row.get("since", {}).items()} or dict(_ANY)
+        if product not in since or (versions.high is not None and versions.high <= Version(*since[product])):
             continue
         needed = tuple(module for module in modules if _kind_of(module) == row.get("module"))
         if "module" in row and not needed:
             continue
-        if row.get("not_old_search") and any(module.name == OLD_SEARCH for module in needed):
-            continue
         for rule in row["commands"]:
-            yield RuleNeed(rule, ((product, series),), needed, of_role=True)
+            yield RuleNeed(rule, tuple(since.items()), needed, of_role=True, sign=row["sign"])
 
 
 def _first_series(product: str, rule: str) -> Series | None:

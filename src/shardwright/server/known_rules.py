@@ -6,12 +6,11 @@ it knows, and is compared with those. Pods share one file, so each of them fits 
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 
 from shardwright.engines import Version, quote
 from shardwright.engines.acl_roles import command_of, is_selector, split_rules
-from shardwright.engines.known_modules import OLD_SEARCH
 from shardwright.engines.module_rules import OLDEST, PRODUCTS
 from shardwright.errors import PlanError, SpecError
 from shardwright.model.rule_need import RuleNeed
@@ -89,8 +88,9 @@ def rule_questions(security: Security) -> tuple[Command, ...]:
 
 
 def _doubted_commands(security: Security) -> list[str]:
-    """The commands of modules, and those of roles, which a build may leave out. Servers hide those with a leading _."""
-    names = {_name(need) for need in security.needs if need.modules or need.of_role}
+    """The commands of modules, and the signs. Servers hide the commands with a leading _."""
+    names = {_name(need) for need in security.needs if need.modules}
+    names |= {need.sign.lower() for need in security.needs if need.sign}
     return sorted(name for name in names if not name.startswith(("@", "_")))
 
 
@@ -115,7 +115,7 @@ def read_known_rules(replies: Sequence[Reply], security: Security) -> KnownRules
     for need in security.needs:
         rule = need.rule.lower()
         lacks_module = loaded is not None and bool(missing_modules(need.modules, loaded))
-        if lacks_module or not need.is_met_by(product, series):
+        if lacks_module or not need.is_met_by(product, series) or need.sign.lower() in absent:
             lacked.add(rule)
         elif _name(need) in absent:
             lacked.add(rule)
@@ -147,21 +147,23 @@ def mistaken_rules(who: str, known: KnownRules, security: Security) -> PlanError
     if not needs:
         return None
     text = f"{who} does not know the rules {' '.join(need.rule for need in needs)}, and would not start with them"
-    if not all(need.of_role for need in needs):
-        hint = "correct them under users. If only a newer version of the module has them, deploy that version first"
-    elif any(need.modules for need in needs):
-        hint = f"a role adds them. If the module is RediSearch 1, write  name: {OLD_SEARCH}  and its path in its entry"
-    else:
-        hint = "the role readonly adds them. Use a build with vector sets, or give that user its rights as acl"
+    hint = "correct them under users. If only a newer version of the module has them, deploy that version first"
+    if all(need.of_role for need in needs):
+        hint = "a role adds them, and this build of the module lacks them. Give that user its rights as acl"
     return PlanError("engine-lacks-command", text, hint=hint)
 
 
-def for_file(security: Security, product: str, version: Version) -> Security:
+def for_file(security: Security, product: str, version: Version, absent_signs: Collection[str] = ()) -> Security:
     """The users for the file of a server with this version. That file also loads the modules.
 
-    Only the rules of roles are left out. Those that `cluster.yml` names are refused: see `rejected_lines`.
+    Rules that `cluster.yml` names stay even if they are too new, because they are refused: see `rejected_lines`.
+    For `absent_signs`, see `Home`.
     """
-    lacked = (need.rule for need in security.needs if need.of_role and not need.is_met_by(product, version.series))
+    lacked = set()
+    for need in security.needs:
+        is_too_new = need.of_role and not need.is_met_by(product, version.series)
+        if is_too_new or need.sign_in_file in absent_signs:
+            lacked.add(need.rule.lower())
     return KnownRules(frozenset(lacked)).fit_users(security)
 
 
@@ -177,5 +179,7 @@ def need_lines(needs: Iterable[RuleNeed]) -> Iterator[str]:
                 rules.setdefault(f"since {product}-{first[0] * 100 + first[1]}", []).append(need.rule)
         for module in need.modules:
             rules.setdefault(f"with {quote(module.path)}", []).append(need.rule)
+        if need.sign:
+            rules.setdefault(f"naming {need.sign_in_file}", []).append(need.rule)
     for condition, words in rules.items():
         yield f"{NEED}{condition} {' '.join(words)}"

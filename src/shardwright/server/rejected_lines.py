@@ -36,6 +36,13 @@ def rejected_lines(spec: ClusterSpec, version: Version, who: str) -> Iterator[Pl
             for problem in check_rule(product, version, rule, spec.modules):
                 text = who + f" does not accept the rule {rule} of {user.name}"
                 yield PlanError("engine-lacks-command", text, hint=problem.hint)
+            # The trial server is in no cluster, so it has this command.
+            is_search_config = rule[1:].lower() == "ft.config"
+            if is_search_config and spec.mode.sharded and product == "redis" and version.series >= (8, 0):
+                text = who + f" does not accept the rule {rule} of {user.name}"
+                yield PlanError(
+                    "engine-lacks-command", text, hint="remove it: RediSearch 8 has no FT.CONFIG in a cluster"
+                )
 
 
 def rejected_tls_fields(spec: ClusterSpec, version: Version, who: str) -> Iterator[PlanError]:

@@ -6,7 +6,7 @@ from contextlib import closing
 
 import pytest
 import redis
-from tests.kit.engines.modules import build_module, redisearch
+from tests.kit.engines.modules import build_module, build_search, redisearch
 from tests.kit.engines.releases import of_conda, release_or_skip
 from tests.kit.projects.environments import NEXT, client
 from tests.kit.projects.local_cluster import STANDALONE, claimed
@@ -21,6 +21,8 @@ def local(tmp_path):
     with claimed(tmp_path) as deployment:
         (tmp_path / "shop.password").touch(0o600)
         (tmp_path / "shop.password").write_text(NEXT)
+        (tmp_path / "web.password").touch(0o600)
+        (tmp_path / "web.password").write_text(NEXT[::-1])
         yield deployment
 
 
@@ -52,6 +54,37 @@ def users_in_files(local):
     return [line for file in files for line in file.read_text().splitlines() if line.startswith("user shop ")]
 
 
+def test_readonly_reads_vector_sets_and_app_drops_no_index(local):
+    module = f"{{name: search, path: {build_search(local.directory / 'search.so', 21_000)}}}"
+    write(local, "role: readonly", server=of_conda("redis", "8.8"), modules=module)
+    local.write(
+        f"{(local.directory / 'cluster.yml').read_text()}  web: {{role: app, password: {{file: web.password}}}}\n"
+    )
+    run(local, "deploy")
+
+    as_operator(local, "VADD", "points", "VALUES", 2, 1, 0, "east")
+    assert as_shop(local, "VSIM", "points", "ELE", "east") == [b"east"]
+    assert as_operator(local, "ACL", "DRYRUN", "web", "FT._LIST") == "OK"
+    assert "no permissions" in as_operator(local, "ACL", "DRYRUN", "web", "FT.DROPINDEX", "books")
+
+
+@pytest.mark.long
+def test_a_build_without_vector_sets_starts_with_a_readonly_user(local):
+    original = of_conda("redis", "8.8")
+    server = local.directory / "engine/bin/redis-server"
+    server.parent.mkdir(parents=True)
+    (local.directory / "engine/lib").symlink_to(original.parents[1] / "lib")
+    server.write_bytes(original.read_bytes().replace(b"VISMEMBER", b"XISMEMBER"))
+    server.chmod(0o755)
+    write(local, "role: readonly", server=server)
+    run(local, "deploy")
+
+    assert not as_operator(local, "COMMAND", "LIST", "FILTERBY", "PATTERN", "VISMEMBER")
+    assert as_shop(local, "GET", "key") is None
+    run(local, "drift")
+
+
+@pytest.mark.long
 def test_readonly_reads_vector_sets_after_an_upgrade(local):
     write(local, "role: readonly", server=release_or_skip("redis", "7.0"))
     run(local, "deploy")
@@ -66,6 +99,7 @@ def test_readonly_reads_vector_sets_after_an_upgrade(local):
     run(local, "drift")
 
 
+@pytest.mark.long
 def test_a_rule_for_a_new_module_comes_and_goes_with_it(local):
     module = f"{{name: tally, path: {build_module(local.directory / 'tally.so')}}}"
     write(local, "role: readonly")
@@ -110,8 +144,9 @@ def test_a_command_that_a_script_was_refused_is_named_and_the_hint_allows_it(loc
 
 
 @pytest.mark.long
-def test_the_roles_with_debians_redisearch(local):
-    fields = {"server": release_or_skip("redis", "7.0"), "modules": f"{{name: search, path: {redisearch()}}}"}
+@pytest.mark.parametrize("series", ["7.0", "8.0"])
+def test_the_roles_with_debians_redisearch(local, series):
+    fields = {"server": release_or_skip("redis", series), "modules": f"{{name: search, path: {redisearch()}}}"}
     write(local, "role: app", **fields)
     run(local, "deploy")
     as_shop(local, "FT.CREATE", "books", "SCHEMA", "title", "TEXT")

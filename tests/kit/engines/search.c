@@ -1,7 +1,7 @@
 /* Stands in for RediSearch 2 and 8. It keeps only the names of indexes, and indexes no key.
  *
  * As the real module does:
- *   - FT.CREATE name ..., FT.DROPINDEX name and FT._LIST; INFO has search_number_of_indexes
+ *   - FT.CREATE name ..., FT.DROPINDEX name, FT._DROPINDEXIFX name and FT._LIST; INFO has search_number_of_indexes
  *   - snapshots have the indexes, replicas get them, and a flush drops them
  *   - from VERSION 80400 on, an atomic slot migration sends them to the target, which does not write them to its
  *     append-only file. The source then defers the deletion of the moved keys for five seconds (the real one: two to five)
@@ -151,6 +151,7 @@ int RedisModule_OnLoad(void *context, void **arguments, int count) {
            CreateCommand(context, "FT.CREATE", create, "write", 0, 0, 0) ||
            CreateCommand(context, "_FT._RESTOREIFNX", restore, "write", 0, 0, 0) ||
            CreateCommand(context, "FT.DROPINDEX", drop, "write", 0, 0, 0) ||
+           CreateCommand(context, "FT._DROPINDEXIFX", drop, "write", 0, 0, 0) ||
            CreateCommand(context, "FT._LIST", list, "readonly", 0, 0, 0) ||
            CreateCommand(context, "search.forget", forget, "readonly", 0, 0, 0);
 }

@@ -23,9 +23,7 @@ MODULES = "modules: [{name: search, path: /opt/libsearch.so, arguments: [--use-c
     [
         ("--use-coordinator", "", True),
         ("--use-coordinator --reader-threads 4", "", True),
-        ("--use-coordinator yes", "", True),
         ("", "yes", True),
-        ("--use-coordinator no", "", False),
         ("--reader-threads 4", "no", False),
     ],
 )

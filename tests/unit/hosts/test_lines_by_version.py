@@ -77,9 +77,11 @@ def test_a_rule_of_a_role_is_written_only_for_a_server_that_has_it(bare, wanted,
     assert any(" +vsim" in file.content for file in files) == has_rule
 
 
-def test_a_rollback_takes_newer_rules_from_the_files_before_it_installs(bare, tmp_path):
+@pytest.mark.parametrize("is_hidden", [False, True])
+def test_a_rollback_takes_newer_rules_from_the_files_before_it_installs(bare, tmp_path, is_hidden):
     line = "user reports on ~* +@read +vcard +vsim -hpttl (~a -xdelex +get)"
-    host = inspected(with_reader("7.4"), replace(bare, engine=REDIS_8, config_lines=(("h1:6379", line),)))
+    lines = (("h1:6379", "user" if is_hidden else line),)  # a host hides a line with quotes
+    host = inspected(with_reader("7.4"), replace(bare, engine=REDIS_8, config_lines=lines))
     first, *others = host.wanted().of(Stage.ENGINE)
     assert any(change.text.startswith("install") for change in others)
 

@@ -1,5 +1,7 @@
 """Which rules a user gets for a version and its modules, and that no server gets one that it lacks."""
 
+import os
+import shutil
 import subprocess
 from base64 import b64decode
 
@@ -56,8 +58,8 @@ def known_on(spec, version, *modules, product="redis", absent=()):
     return read_known_rules(replies, spec.security)
 
 
-def rules_on(spec, version, *modules, product="redis"):
-    (user,) = known_on(spec, version, *modules, product=product).fit_users(spec.security).others
+def rules_on(spec, version, *modules, **server):
+    (user,) = known_on(spec, version, *modules, **server).fit_users(spec.security).others
     return user.rules
 
 
@@ -87,16 +89,31 @@ def test_other_users_cost_no_question(user, product, version):
     assert rule_questions(security) == ()
 
 
-def test_app_lists_indexes_and_deletes_no_documents():
-    spec = spec_of("role: app", "search")
-    assert {*DELETING, "+ft._list"} <= {*rules_on(spec, "8.8.0", ("search", SEARCH))}
-    assert [rule for rule in rules_on(spec, "7.2.5", ("ft", SEARCH)) if "ft." in rule] == ["-ft.drop"]
-    assert [rule for rule in rules_on(spec, "8.8.0") if "ft." in rule] == []
+@pytest.mark.parametrize("user", ["role: readonly", "role: app, rules: [-vadd, +vsim]"])
+def test_a_build_without_vector_sets_gets_no_rule_for_them(user):
+    rules = rules_on(spec_of(user), "8.8.0", absent=["vismember"])
+    assert [rule for rule in rules if rule[1] == "v"] == []
 
 
-def test_redisearch_1_under_its_own_name_gets_only_its_own_commands():
-    rules = spec_of("role: app", f"{{name: ft, path: {SEARCH}}}").security.others[0].rules
-    assert [rule for rule in rules if "ft." in rule] == ["-ft.drop"]
+@pytest.mark.parametrize(
+    ("product", "version", "absent", "rules"),
+    [
+        pytest.param("redis", "8.8.0", (), {*DELETING, "+ft._list"}, id="RediSearch 8"),
+        pytest.param("valkey", "8.1.0", (), {*DELETING, "+ft._list"}, id="RediSearch 2"),
+        pytest.param(
+            "redis", "8.0.2", ("ft._list", "ft._dropifx", "ft._dropindexifx"), {"-ft.drop"}, id="RediSearch 1"
+        ),
+        pytest.param("valkey", "9.1.0", ("ft.syndump", "ft._dropifx", "ft._dropindexifx"), {"+ft._list"}, id="valkey"),
+    ],
+)
+def test_app_lists_indexes_and_deletes_no_documents(product, version, absent, rules):
+    spec = spec_of("role: app", f"{{name: search, path: {SEARCH}}}", product)
+    fitted = rules_on(spec, version, ("search", SEARCH), product=product, absent=absent)
+    assert {rule for rule in fitted if "ft." in rule} == rules
+
+
+def test_a_server_without_the_module_gets_no_rule_for_it():
+    assert [rule for rule in rules_on(spec_of("role: app", "search"), "8.8.0") if "ft." in rule] == []
 
 
 def test_a_rule_of_the_user_replaces_that_of_the_role():
@@ -146,6 +163,12 @@ def test_a_host_is_refused_only_for_a_rule_that_the_user_has_written(rules, vers
     assert [error.code for error in errors] == ["engine-lacks-command"] * is_refused
 
 
+@pytest.mark.parametrize(("version", "is_refused"), [("7.4.2", False), ("8.8.0", True)])
+def test_a_cluster_of_redis_8_is_refused_a_rule_for_ft_config(version, is_refused):
+    errors = rejected_lines(spec_of("role: app, rules: [+ft.config]", "search"), Version.parse(version), "h1")
+    assert [error.code for error in errors] == ["engine-lacks-command"] * is_refused
+
+
 def test_a_selector_loses_only_the_rule_that_the_server_lacks():
     spec = spec_of("role: app, acl: '~a +get (~b +JSON.GET +get)'", "json")
     assert rules_on(spec, "8.8.0") == ("~a", "+get", "(~b +get)")
@@ -171,8 +194,7 @@ def test_redis_7_0_lists_only_rules_that_have_an_effect(acl, listed):
     [
         ("role: app, rules: [+ft.serch]", "ft.serch", "correct them under users"),
         ("role: app, rules: ['+@search']", "@search", "correct them under users"),
-        ("role: app", "ft._list", "name: ft"),
-        ("role: readonly", "vsim", "a build with vector sets"),
+        ("role: readonly", "ft.cursor", "its rights as acl"),
     ],
 )
 def test_a_name_that_a_server_lacks_despite_its_module_is_refused(user, absent, hint):
@@ -183,9 +205,9 @@ def test_a_name_that_a_server_lacks_despite_its_module_is_refused(user, absent, 
 
 
 def test_a_module_that_is_about_to_be_replaced_keeps_the_rules_that_it_knows():
-    spec = spec_of("role: app", "search")
-    known = known_on(spec, "8.8.0", ("search", "/opt/older.so"), absent=["ft._list"])
-    assert known.lacked == {"+ft._list"}
+    spec = spec_of("role: app, rules: [+ft.hybrid]", "search")
+    known = known_on(spec, "8.8.0", ("search", "/opt/older.so"), absent=["ft.hybrid"])
+    assert known.lacked == {"+ft.hybrid"}
     assert mistaken_rules("h1:6379", known, spec.security) is None
 
 
@@ -213,12 +235,26 @@ def test_the_login_of_replicas_reaches_an_old_file_without_the_rules_of_a_new_mo
     assert "+json.set" not in member_lines(security, [with_module, without])[0]
 
 
-def program_in(directory, version_line):
-    """A server that only tells its version."""
+def program_in(directory, version_line, commands=""):
+    """A server that only tells its version. Like a binary, it has the names of its commands between zero bytes."""
     program = directory / "server"
-    program.write_text(f"#!/bin/sh\necho '{version_line} sha=00000000:0 malloc=libc bits=64'\n")
+    program.write_text(
+        f"#!/bin/sh\necho '{version_line} sha=00000000:0 malloc=libc bits=64'\nexit\n{'#' * 200}\n\0{commands}\0"
+    )
     program.chmod(0o755)
     return program
+
+
+@pytest.fixture(params=["system", "busybox"])
+def tools(request, tmp_path):
+    """The environment of a script: with this machine's programs, or with those of an image that has only BusyBox."""
+    if request.param == "system":
+        return dict(os.environ)
+    busybox = shutil.which("busybox") or pytest.skip("there is no busybox here")
+    (tmp_path / "bin").mkdir()
+    for name in ("sh", "grep", "sed", "tr", "mv"):
+        (tmp_path / "bin" / name).symlink_to(busybox)
+    return {"PATH": str(tmp_path / "bin")}
 
 
 IN_IMAGE = "loadmodule /usr/local/lib/redis/modules/rejson.so"
@@ -230,12 +266,13 @@ IN_IMAGE = "loadmodule /usr/local/lib/redis/modules/rejson.so"
         ("Redis server v=8.10.1", IN_IMAGE, "+vsim +vrange -xdelex +@json +json.get"),
         ("Redis server v=8.0.2", f"{IN_IMAGE} WITH 1", "+vsim +@json +json.get"),
         ("Redis server v=8.8.0", f"{IN_IMAGE}.2", "+vsim +vrange -xdelex"),
+        ("Redis server v=8.8.1", "", "-xdelex"),  # a build without vector sets
         ("Redis server v=7.2.5", IN_IMAGE, "+json.get"),
         ("Valkey server v=9.1.0", "", ""),
         ("Server v=7.2.7", "", ""),
     ],
 )
-def test_each_pod_starts_with_the_rules_that_its_image_and_modules_know(tmp_path, engine, module, kept):
+def test_each_pod_starts_with_the_rules_that_its_image_and_modules_know(tmp_path, tools, engine, module, kept):
     users = """\
 modules: [json]
 users:
@@ -247,8 +284,8 @@ users:
     file = tmp_path / "6379.conf"
     file.write_text(f"{module}\n" + b64decode(secret["data"]["server.conf"]).decode())
     script = f'set -u\n{render("sh/fit_rules.sh", {})}\nfit_rules "$@"'
-    programs = (tmp_path / "absent", program_in(tmp_path, engine))
-    subprocess.run(["sh", "-c", script, "sh", file, *programs], check=True, timeout=30)
+    programs = (tmp_path / "absent", program_in(tmp_path, engine, "" if engine.endswith("8.8.1") else "VISMEMBER"))
+    subprocess.run(["sh", "-c", script, "sh", file, *programs], check=True, timeout=30, env=tools)
 
     lines = [line for line in file.read_text().splitlines() if line.startswith("user ")]
     words = " ".join(lines).replace("(", " ( ").replace(")", " ) ").split()
@@ -257,10 +294,14 @@ users:
     assert words.count("(") == words.count(")") == 2
 
 
-@pytest.mark.parametrize(("version", "tried"), [("8.8.0", {*DELETING, "+ft._list"}), ("7.0.15", {"-ft.drop"})])
-def test_the_trial_server_gets_the_rules_for_its_modules(tmp_path, version, tried):
-    spec = spec_of("role: app, rules: [+ft.mistyped]", "search")
-    script = trial_script(str(program_in(tmp_path, f"Redis server v={version}")), spec.modules, spec.security.needs)
+@pytest.mark.parametrize(
+    ("commands", "tried"),
+    [("FT.SYNDUMP FT._DROPIFX FT._DROPINDEXIFX FT._LIST", {*DELETING, "+ft._list"}), ("FT.SYNDUMP", {"-ft.drop"})],
+)
+def test_the_trial_server_gets_the_rules_for_its_modules(tmp_path, commands, tried):
+    (tmp_path / "search.so").write_text(commands.replace(" ", "\0"))
+    spec = spec_of("role: app, rules: [+ft.mistyped]", f"{{name: search, path: {tmp_path}/search.so}}")
+    script = trial_script(str(program_in(tmp_path, "Redis server v=7.0.15")), spec.modules, spec.security.needs)
     subprocess.run(["sh", "-c", script, "sh", tmp_path], check=False, capture_output=True, timeout=90)
     (line,) = (line for line in (tmp_path / "conf").read_text().splitlines() if line.startswith("user "))
     assert {*line.split()[3:]} == {*tried, "+ft.mistyped"}

@@ -52,6 +52,7 @@ def blueprint(
     user_namespaces: bool = True,
     huge_pages: bool = True,
     version: str = "",
+    absent_signs: frozenset[str] = frozenset(),
     kept_certificate: str = "",
 ) -> Blueprint:
     """Everything that `host` needs for the processes of its seats.
@@ -66,6 +67,7 @@ def blueprint(
         user_namespaces: whether the host allows them. Otherwise, the units do without.
         huge_pages: false if the host has transparent huge pages turned off. Then they stay off.
         version: the version of the engine that is installed there; empty if none is, or if it is unknown.
+        absent_signs: see `Home.absent_signs`.
         kept_certificate: the certificate that the host keeps, as PEM; empty if it gets that of `certificates`.
 
     Raises:
@@ -78,7 +80,7 @@ def blueprint(
     site = replace(_site(spec, host, engine, needs), sentinels=sentinels, servers=servers)
     if not version and isinstance(engine.source, BundleSource):
         version = engine.source.version
-    site = replace(site, selinux=selinux, user_namespaces=user_namespaces, version=version)
+    site = replace(site, selinux=selinux, user_namespaces=user_namespaces, version=version, absent_signs=absent_signs)
     listeners = spec.listeners.on(site.host.address) if is_ip(site.host.address) else ()
     kernel = _kernel(spec, listeners, "madvise" if huge_pages else "never") if site.user else ()
     seats = {seat: at for seat, at in sorted(endpoints.items()) if seat.host == host}
@@ -187,6 +189,7 @@ def _running(
         peers=peers,
         zone=seat.zone,
         version=site.version,
+        absent_signs=site.absent_signs,
     )
     instance = Instance(
         seat=seat,

@@ -47,6 +47,7 @@ class _Traits(NamedTuple):
     huge_pages: bool = True
     version: str = ""
     kept_certificate: str = ""
+    absent_signs: frozenset[str] = frozenset()
 
 
 class HostBlueprints:
@@ -79,7 +80,7 @@ class HostBlueprints:
         if self._bundle is not None and version == self._bundle.version:
             version = ""
         traits = _Traits(bool(state.selinux), allows_user_namespaces(state), not forbids_huge_pages(state), version)
-        traits = traits._replace(kept_certificate=self._kept_certificate(host, state))
+        traits = traits._replace(kept_certificate=self._kept_certificate(host, state), absent_signs=state.absent_signs)
         manager = state.manager if state.manager in self._specs else next(iter(self._specs))
         return as_far_as_possible(self._blueprint(host, manager, traits), state.firewall)
 

@@ -43,6 +43,7 @@ class HostValues:
         selinux: whether the host has SELinux.
         user_namespaces: whether it allows them.
         version: see `Home.version`.
+        absent_signs: see `Home.absent_signs`.
     """
 
     spec: ClusterSpec
@@ -56,6 +57,7 @@ class HostValues:
     selinux: bool = False
     user_namespaces: bool = True
     version: str = ""
+    absent_signs: frozenset[str] = frozenset()
 
     @property
     def manager(self) -> ServiceManager:

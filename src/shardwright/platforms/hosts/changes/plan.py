@@ -18,7 +18,7 @@ from enum import StrEnum
 
 from shardwright.engines import Version, VersionRange, engine_of, identify_binary
 from shardwright.engines.acl_roles import split_rules
-from shardwright.engines.module_rules import is_too_new
+from shardwright.engines.module_rules import every_rule, is_too_new
 from shardwright.engines.rules import command_rules
 from shardwright.errors import ObservationError
 from shardwright.platforms.guard_header import NEWER
@@ -270,8 +270,10 @@ def _before_older_engine(blueprint: Blueprint, state: HostState) -> Iterator[Cha
         return
     files = {file.path: file for file in blueprint.files}
     for server in blueprint.servers:
-        lines = [line for line in state.config_of(server.name).splitlines() if line.startswith("user ")]
-        rules = command_rules(rule for line in lines for rule in split_rules(line)[2:])
+        lines = state.config_of(server.name).splitlines()
+        rules = command_rules(rule for line in lines if line.startswith("user ") for rule in split_rules(line)[2:])
+        if "user" in lines:  # a host tells no more of a line that may hold a password
+            rules = tuple(every_rule())
         if lacked := sorted({rule for rule in rules if is_too_new(engine.product, coming, rule)}):
             text = f"remove the rules that the older engine lacks from {server.config}"
             yield Change(Stage.ENGINE, text, DropRules(files[server.config], tuple(lacked)))

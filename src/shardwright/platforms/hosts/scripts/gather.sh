@@ -146,6 +146,14 @@ module_files() {
   [ -z "$SW_MODULES" ] || each "$SW_INSTANCES" one_loader
 }
 
+absent_signs() { # the commands of which the program or a module does not even have the name
+  for sign in ${SW_SIGNS-}; do
+    searched=${sign#*:}
+    : "${searched:=$SW_SERVER}"
+    [ ! -f "$searched" ] || grep -qs "${sign%%:*}" "$searched" || say absent-sign "$sign"
+  done
+}
+
 one_named_path() { describe_path "$SW_USER" "${1%% *}" "${1#* }" "$SW_ROTATION"; }
 
 one_log_directory() { # its path without links; and its label, if SELinux keeps logrotate from files with that
@@ -170,6 +178,7 @@ part_paths() {
   each "${SW_NAMED_PATHS-}" one_named_path
   log_directories
   module_files
+  absent_signs
   [ -z "${SW_DH_PARAMETERS-}" ] || servers_read "$SW_DH_PARAMETERS" || say dh-unreadable yes
   IFS=$newline
   set -f

@@ -138,6 +138,7 @@ def _questions(blueprints: tuple[Blueprint, ...]) -> dict[str, str]:
         "SW_SOCKET_GROUP": first.socket_group,
         "SW_CA": first.ca,
         "SW_MODULES": " ".join(module.path for module in first.modules),
+        "SW_SIGNS": " ".join(sorted({need.sign_in_file for need in first.rule_needs if need.sign})),
         "SW_DH_PARAMETERS": first.dh_parameters if first.servers else "",
         "SW_PACKAGED_MODULES": IN_PACKAGES,
         "SW_KERNEL": _lines([*kernel, USER_NAMESPACES] if kernel else []),

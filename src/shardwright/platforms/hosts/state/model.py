@@ -333,6 +333,7 @@ class HostState:
         program_flaws: why servers could not run the user's own binary: a word of `program.sh`, and details.
         bundle_current: target of the bundle's symbolic link; None if there is no link.
         modules: the files of modules that exist: wanted ones, and those of Redis's packages.
+        absent_signs: each `RuleNeed.sign_in_file` that its file lacks.
         dh_unreadable: whether the servers could not read `Blueprint.dh_parameters`.
         replaced_modules: instance and path of each module whose file was replaced since the server loaded it.
         directives: by instance with modules, the directives that its server started with.
@@ -437,6 +438,7 @@ class HostState:
     program_flaws: tuple[tuple[str, str], ...] = ()
     bundle_current: str | None = None
     modules: tuple[str, ...] = ()
+    absent_signs: frozenset[str] = frozenset()
     dh_unreadable: bool = False
     replaced_modules: tuple[tuple[str, str], ...] = ()
     directives: tuple[tuple[str, tuple[str, ...]], ...] = ()

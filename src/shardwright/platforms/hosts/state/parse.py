@@ -148,6 +148,7 @@ class _Reader:
             wrong_key=bool([*self.all("wrong-key")]),
             clients=tuple((r[0], (int(r[1]), int(r[2]))) for r in self.all("clients")),
             modules=tuple(r[0] for r in self.all("module")),
+            absent_signs=frozenset(r[0] for r in self.all("absent-sign")),
             dh_unreadable=bool([*self.all("dh-unreadable")]),
             replaced_modules=tuple((r[0], r[1]) for r in self.all("module-replaced")),
             directives=tuple((r[0], tuple(r[1].split())) for r in self.all("directives")),

@@ -18,7 +18,7 @@ from shardwright.platforms.kubernetes.control.rollout.apply_manifests import com
 from shardwright.platforms.kubernetes.control.rollout.interim_secrets import with_scripts_in_use
 from shardwright.platforms.kubernetes.control.rollout.object_writer import ObjectWriter
 from shardwright.platforms.kubernetes.control.rollout.start_pods import PodStart
-from shardwright.platforms.kubernetes.control.rollout.trials import try_images, try_modules
+from shardwright.platforms.kubernetes.control.rollout.trials import changes_to_try, try_images, try_modules
 from shardwright.platforms.kubernetes.control.rollout.try_policy import end_policy_trial, try_policy
 from shardwright.platforms.kubernetes.control.storage.disk_pods import end_disk_pods
 from shardwright.platforms.kubernetes.control.storage.volumes import (
@@ -101,7 +101,7 @@ class RolloutRun:
             writer.note(fence(api, snapshot.lost))
             writer.note(prepare_nodes())
             self.findings += try_images(api, clock, rollout, writer.progress)
-            self.findings += try_modules(api, clock, spec, rollout.changes, writer.progress)
+            self.findings += try_modules(api, clock, spec, changes_to_try(rollout), writer.progress)
             self._pending = rollout.pending_files(maxmemories)
             self._unwritten = self._first_changes()
             before_start()

@@ -292,6 +292,16 @@ def _prefix(spec: ClusterSpec) -> str:
     return f"{spec.name[:38]}-trial-"
 
 
+def changes_to_try(rollout: Rollout) -> Sequence[ObjectChange]:
+    """The changes for `try_modules`. If no server can judge new rules for modules, all StatefulSets count as new."""
+    has_rules = any(need.modules and not need.of_role for need in rollout.blueprint.spec.security.needs)
+    has_new_secret = any(change.manifest.kind == "Secret" for change in rollout.changes)
+    has_server = any(pod.answers and not pod.serverless for pod in rollout.snapshot.pods.values())
+    if has_rules and has_new_secret and not has_server:
+        return [ObjectChange(manifest) for manifest in rollout.blueprint.first]
+    return rollout.changes
+
+
 def try_modules(
     api: Api, clock: Clock, spec: ClusterSpec, changes: Sequence[ObjectChange], progress: Progress
 ) -> tuple[Finding, ...]:
