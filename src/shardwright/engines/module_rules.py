@@ -9,7 +9,7 @@ from __future__ import annotations
 import re
 from collections.abc import Iterator, Sequence
 
-from shardwright.engines.acl_roles import Role, command_of, conditional_rules, first_series, names
+from shardwright.engines.acl_roles import Role, command_of, conditional_rules, first_series
 from shardwright.engines.known_modules import KNOWN
 from shardwright.engines.version import Version, VersionRange
 from shardwright.model.rule_need import RuleNeed, Series
@@ -72,12 +72,6 @@ def is_too_new(product: str, version: Version, rule: str) -> bool:
     if first is None and rule[1:2] == "@":
         first = dict(_WITH_CATEGORIES)[product]
     return first is not None and version.series < first
-
-
-def every_rule() -> Iterator[str]:
-    """Both rules for each command and category that has a first version."""
-    for name in (*names(), *CATEGORIES):
-        yield from (f"+{name}", f"-{name}")
 
 
 def role_needs(role: Role, product: str, versions: VersionRange, modules: Sequence[Module]) -> Iterator[RuleNeed]:

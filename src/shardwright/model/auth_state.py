@@ -51,6 +51,7 @@ class AuthState:
         user: `masteruser`, the user name for replication; empty if none is set.
         kept: whether `requirepass`, which CONFIG REWRITE would save, is `security.password`.
         to_set: users that lack passwords or rights that `cluster.yml` gives them.
+        behind_role: those of `to_set` that lack only commands which their role adds on this engine.
         to_limit: users that have more rights than `cluster.yml` gives them, or accept a retired password.
         unnamed_of: users other than `default` that accept passwords that are not in `cluster.yml`.
         with_roles: users that hold roles of the server, as Valkey 9.2 has them.
@@ -75,6 +76,7 @@ class AuthState:
     has_adopted_login: bool = field(default=False, compare=False)
     leaked: frozenset[str] = frozenset()
     leaked_login: str = ""
+    behind_role: frozenset[str] = frozenset()
 
     @property
     def open(self) -> bool:

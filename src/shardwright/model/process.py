@@ -40,7 +40,7 @@ class Home:
         peers: host and client port of the server on each seat, by the name of the seat.
         zone: the zone of its host; empty if there is none, or if it can change.
         version: the version of the engine that reads its files; empty if it is unknown.
-        absent_signs: each `RuleNeed.sign_in_file` that is not found there.
+        lacked_rules: ACL rules that must stay out of its files, whatever that version knows.
         host: the name of its host; empty in a pod.
     """
 
@@ -61,7 +61,7 @@ class Home:
     certificate_digest: str = ""
     zone: str = ""
     version: str = ""
-    absent_signs: frozenset[str] = frozenset()
+    lacked_rules: frozenset[str] = frozenset()
     host: str = ""
 
     def route(self, host: str) -> str:

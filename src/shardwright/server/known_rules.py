@@ -6,7 +6,7 @@ it knows, and is compared with those. Pods share one file, so each of them fits 
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 
 from shardwright.engines import Version, quote
@@ -73,6 +73,11 @@ class KnownRules:
             return security
         users = tuple(replace(user, rules=self.fit(user.rules)) for user in security.users)
         return replace(security, users=users, denials=self.fit(security.denials))
+
+
+def role_grants(security: Security) -> KnownRules:
+    """Leaves out the commands that roles allow only on some servers. A user gets these by a deploy, not by a restart."""
+    return KnownRules(frozenset(need.rule for need in security.needs if need.of_role and need.rule.startswith("+")))
 
 
 def rule_questions(security: Security) -> tuple[Command, ...]:
@@ -153,18 +158,13 @@ def mistaken_rules(who: str, known: KnownRules, security: Security) -> PlanError
     return PlanError("engine-lacks-command", text, hint=hint)
 
 
-def for_file(security: Security, product: str, version: Version, absent_signs: Collection[str] = ()) -> Security:
-    """The users for the file of a server with this version. That file also loads the modules.
+def for_file(security: Security, product: str, version: Version, lacked: frozenset[str] = frozenset()) -> Security:
+    """The users for the file of a server with this version, without the `lacked` rules. That file loads the modules.
 
-    Rules that `cluster.yml` names stay even if they are too new, because they are refused: see `rejected_lines`.
-    For `absent_signs`, see `Home`.
+    Of the rules that are too new, only those of roles are left out. The others are refused: see `rejected_lines`.
     """
-    lacked = set()
-    for need in security.needs:
-        is_too_new = need.of_role and not need.is_met_by(product, version.series)
-        if is_too_new or need.sign_in_file in absent_signs:
-            lacked.add(need.rule.lower())
-    return KnownRules(frozenset(lacked)).fit_users(security)
+    too_new = {need.rule for need in security.needs if need.of_role and not need.is_met_by(product, version.series)}
+    return KnownRules(lacked | too_new).fit_users(security)
 
 
 def need_lines(needs: Iterable[RuleNeed]) -> Iterator[str]:

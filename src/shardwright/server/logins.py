@@ -19,7 +19,7 @@ from shardwright.model.wire import Command, Reply, ReplyError
 from shardwright.server import users
 from shardwright.server.accounts import User, hash_of, hashes_of, users_of
 from shardwright.server.commands import acl_set_user, config_set
-from shardwright.server.known_rules import KnownRules, read_known_rules, rule_questions
+from shardwright.server.known_rules import KnownRules, read_known_rules, role_grants, rule_questions
 from shardwright.server.leaked_passwords import leaked_users, login_owner, without_leak
 from shardwright.spec.model import Security, UserSpec
 
@@ -81,7 +81,16 @@ def standing(replies: Sequence[Reply], security: Security, *, after_leak: bool =
         uses_previous=is_previous_login(security.member_user(Role.REPLICATION), user, auth),
         has_adopted_login=_is_adopted_login(security, user or DEFAULT, auth),
         leaked_login=login_owner(user, auth, listed, security),
+        behind_role=_behind_role(found, listed, security),
     )
+
+
+def _behind_role(found: AuthState, listed: users.Users, security: Security) -> frozenset[str]:
+    grants = role_grants(security)
+    if not found.to_set or not grants.lacked:
+        return frozenset()
+    without = {name: replace(user, rules=grants.fit_text(user.rules)) for name, user in listed.items()}
+    return found.to_set - users.to_set(without, grants.fit_users(security))
 
 
 def _is_adopted_login(security: Security, name: str, password: str) -> bool:

@@ -112,15 +112,17 @@ def test_the_rules_of_a_role_follow_an_upgrade_that_is_rolled_back(made: Deploym
     install(made, "7.0")
     made.write(made.spec(users).replace("bundled", f"{{product: redis, program: {made.directory}/redis-server}}"))
     assert is_proved(done := made.run()), done
-    older, newer = (port for port in made.ports if port != made.primary())
+    replica = next(port for port in made.ports if port != made.primary())
 
     install(made, "8.0")
-    restart(made, newer)
     assert (done := made.shardwright("deploy", ".", "--no-restart")).code == 0, done
-    assert "+vsim" in " ".join(made.at(newer).acl_list())
-    assert "+vsim" not in " ".join(made.at(older).acl_list())
-
     install(made, "7.0")
-    assert (done := made.shardwright("deploy", ".", "--no-restart")).code == 0, done
-    restart(made, older)
-    assert made.at(older).ping()
+    restart(made, replica)
+    assert made.at(replica).ping()
+
+    install(made, "8.0")
+    assert (done := made.shardwright("deploy", ".")).code == 0, done
+    assert (done := made.shardwright("deploy", ".")).changed_nothing, done
+    restart(made, replica)
+    for port in made.ports:
+        assert "+vsim" in " ".join(made.at(port).acl_list())

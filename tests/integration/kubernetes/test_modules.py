@@ -40,8 +40,9 @@ def pods(kubernetes: KubernetesCluster, tmp_path: Path) -> Iterator[Pods]:
 
 @pytest.mark.parametrize("mode", SHAPES)
 def test_modules_are_tried_loaded_and_kept_for_their_keys(pods: Pods, mode: str) -> None:
-    def deploy(*modules: object) -> tuple[int, str]:
-        listed = ("persistence:", f"modules: {json.dumps(modules)}\npersistence:")
+    def deploy(*modules: object, rule: str = "-tally.add") -> tuple[int, str]:
+        shop = {"role": "app", "password": {"env": "NEXT_PASSWORD"}, "rules": [rule] if modules else []}
+        listed = ("persistence:", f"modules: {json.dumps(modules)}\nusers: {json.dumps({'shop': shop})}\npersistence:")
         pods.write(SHAPES[mode], listed, ("  storage:", f"  patches: {json.dumps([MOUNT])}\n  storage:"))
         code, said = pods.run("deploy", "--allow", "restarts-without-replica")
         return code, " ".join(said.split())
@@ -57,11 +58,16 @@ def test_modules_are_tried_loaded_and_kept_for_their_keys(pods: Pods, mode: str)
     assert code == 0, said
     assert [loaded_modules(server) for server in pods.clients()] == [{"tally": 1}] * 3
     assert add() == 15
+    for server in pods.clients():
+        assert "-tally.add" in " ".join(server.acl_list())
 
     before = pods.uids(), pods.kubectl("get", "configmap", "cache", "--output=yaml")
     assert "[module-in-use]" in (said := deploy()[1]), said
     assert "[module-unloadable]" in (said := deploy(TALLY, "/opt/modules/absent.so")[1]), said
     assert "absent.so" in said
+    secret = pods.kubectl("get", "secret", "cache", "--output=jsonpath={.data}")
+    assert "[engine-lacks-command]" in (said := deploy(TALLY, rule="-tally.addd")[1]), said
+    assert pods.kubectl("get", "secret", "cache", "--output=jsonpath={.data}") == secret
     assert (pods.uids(), pods.kubectl("get", "configmap", "cache", "--output=yaml")) == before
     assert "modules" not in pods.kubectl("get", "statefulsets", "--output=name")
 

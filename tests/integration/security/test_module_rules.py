@@ -2,14 +2,23 @@
 
 import json
 import re
+import subprocess
+from base64 import b64decode
 from contextlib import closing
 
 import pytest
 import redis
+import yaml
 from tests.kit.engines.modules import build_module, build_search, redisearch
 from tests.kit.engines.releases import of_conda, release_or_skip
+from tests.kit.pods.pod_specs import SPEC as PODS
+from tests.kit.pods.pod_specs import pods
+from tests.kit.ports import block
 from tests.kit.projects.environments import NEXT, client
 from tests.kit.projects.local_cluster import STANDALONE, claimed
+from tests.kit.waiting import wait_for
+
+from shardwright.rendering import render
 
 pytestmark = [pytest.mark.engine, pytest.mark.independent, pytest.mark.timeout(900)]
 
@@ -96,6 +105,8 @@ def test_readonly_reads_vector_sets_after_an_upgrade(local):
     assert as_shop(local, "VSIM", "points", "ELE", "east") == [b"east"]
     with pytest.raises(redis.exceptions.NoPermissionError):
         as_shop(local, "VREM", "points", "east")
+    (line,) = users_in_files(local)
+    assert " +vsim " in line
     run(local, "drift")
 
 
@@ -161,3 +172,32 @@ def test_the_roles_with_debians_redisearch(local, series):
     run(local, "deploy")
     run(local, "drift")
     assert as_shop(local, "FT.DROP", "books")
+
+
+@pytest.mark.parametrize(("series", "reads_vectors"), [("7.0", False), ("8.8", True)])
+def test_either_image_starts_with_the_users_that_all_pods_share(tmp_path, series, reads_vectors):
+    users = """\
+modules: [json]
+users:
+  a: {role: readonly, password: {env: ADMIN_PASSWORD}, rules: [-xdelex, "+@json"]}
+  b: {role: app, password: {env: OLD_PASSWORD}, acl: "+get (+json.get ~c) (~d +json.get) (+vsim)"}
+"""
+    manifests = pods(PODS.replace("valkey/valkey:9.1", "library/redis:8.8").replace("valkey", "redis") + users)
+    (secret,) = (yaml.safe_load(one.text) for one in manifests if str(one) == "Secret cache")
+    file, log, server = tmp_path / "6379.conf", tmp_path / "log", release_or_skip("redis", series)
+    file.write_text(b64decode(secret["data"]["server.conf"]).decode() + "user judge on nopass +@all\n")
+    script = f'{render("sh/fit_rules.sh", {})}\nfit_rules "$@"'
+    subprocess.run(["sh", "-c", script, "sh", file, server], check=True, timeout=30)
+
+    with block(1) as (port,), log.open("w") as output:
+        process = subprocess.Popen(
+            [server, file, "--bind", "127.0.0.1", "--port", str(port)], cwd=tmp_path, stdout=output
+        )
+        try:
+            wait_for(lambda: "Ready to accept" in log.read_text() or process.poll() is not None)
+            assert process.poll() is None, log.read_text()
+            with closing(redis.Redis("127.0.0.1", port, username="judge", password="any")) as judge:
+                assert ("+vsim" in " ".join(judge.acl_list())) == reads_vectors
+        finally:
+            process.kill()
+            process.wait()

@@ -1,6 +1,5 @@
 """The files of a host suit the engine that is installed there, whatever `cluster.yml` allows or wants."""
 
-import subprocess
 from dataclasses import replace
 from pathlib import Path
 from types import SimpleNamespace
@@ -10,9 +9,10 @@ import pytest
 from shardwright.app.environment import Environment
 from shardwright.app.hosts.configure_host import apply_changes
 from shardwright.errors import PlanError
-from shardwright.platforms.hosts.changes.change_script import batch_script
+from shardwright.platforms.hosts.changes.pending_files import of_server_files, without_untried
 from shardwright.platforms.hosts.changes.plan import Stage
 from shardwright.platforms.hosts.control.host_access import HostInspection
+from shardwright.platforms.hosts.state.model import DataState, ProcessState, UnitState
 from shardwright.platforms.hosts.state.preflight import unsupported
 from shardwright.spec.load import loads
 from shardwright.spec.model import EngineChoice, Product
@@ -54,6 +54,7 @@ def test_no_file_is_written_that_the_installed_engine_would_reject(environment, 
 READER = """\
 name: cache
 mode: standalone
+service_manager: systemd
 engine: {{product: redis, version: "{version}"}}
 hosts: [{{name: h1, address: 127.0.0.1, connect: "@local"}}]
 security: {{password: {{env: PASSWORD}}}}
@@ -77,18 +78,38 @@ def test_a_rule_of_a_role_is_written_only_for_a_server_that_has_it(bare, wanted,
     assert any(" +vsim" in file.content for file in files) == has_rule
 
 
-@pytest.mark.parametrize("is_hidden", [False, True])
-def test_a_rollback_takes_newer_rules_from_the_files_before_it_installs(bare, tmp_path, is_hidden):
-    line = "user reports on ~* +@read +vcard +vsim -hpttl (~a -xdelex +get)"
-    lines = (("h1:6379", "user" if is_hidden else line),)  # a host hides a line with quotes
-    host = inspected(with_reader("7.4"), replace(bare, engine=REDIS_8, config_lines=lines))
-    first, *others = host.wanted().of(Stage.ENGINE)
-    assert any(change.text.startswith("install") for change in others)
+def test_a_build_without_vector_sets_gets_no_rule_for_them(bare):
+    state = replace(bare, engine=REDIS_8, absent_signs=frozenset({"VISMEMBER:"}))
+    assert not any(" +vsim" in file.content for file in inspected(with_reader("8"), state).blueprint.files)
 
-    path = tmp_path / "6379.conf"
-    path.write_text(f"hz 20\n{line}\n")
-    file = replace(first.action.file, path=str(path), owner="", group="")
-    change = replace(first, action=replace(first.action, file=file))
-    script = batch_script([change], host.blueprint, "debian", "", lock_wait=0)
-    subprocess.run(["sh", "-s", tmp_path], input=script, text=True, capture_output=True, check=True, timeout=60)
-    assert path.read_text().split() == ["hz", "20", "user", "reports", "on", "~*", "+@read", "-hpttl", "(~a", "+get)"]
+
+def running(spec, bare, engine):
+    """A host that has the package of Redis 8, and whose server runs this engine."""
+    (server,) = inspected(spec, bare).blueprint.servers
+    binary = "/usr/bin/redis-server" if engine == REDIS_8 else "/usr/bin/redis-server (deleted)"
+    return replace(
+        bare,
+        engine=REDIS_8,
+        server="/usr/bin/redis-server",
+        packages=(("redis-server", "5:8.0.2-3"), ("redis-tools", "5:8.0.2-3")),
+        data=((server.name, DataState(aof_manifest=True)),),
+        units=((server.service, UnitState(load="loaded", active="active", pid=7)),),
+        processes=(ProcessState(7, "redis-server", server.data, binary, engine),),
+    )
+
+
+@pytest.mark.parametrize(("engine", "has_rule"), [(REDIS_7, False), (REDIS_8, True)])
+def test_a_rule_waits_until_the_server_runs_the_new_package(bare, engine, has_rule):
+    spec = with_reader("8")
+    host = inspected(spec, running(spec, bare, engine))
+    assert any(" +vsim" in file.content for file in host.blueprint.files) == has_rule
+    assert ("h1:6379" in host.wanted().deferred) != has_rule
+
+
+def test_the_last_files_of_a_deploy_without_restarts_lack_an_untried_setting(bare):
+    spec = replace(with_reader("8"), settings=(("of-a-later-patch", "1"),))
+    state = replace(running(spec, bare, REDIS_7), config_lines=(("h1:6379", "appendonly yes"),))
+    host = inspected(spec, state)
+    files = without_untried(host.wanted(settled=True).of(Stage.FILES), *host.seen)
+    (change,) = of_server_files(files, host.blueprint)
+    assert "\nof-a-later-patch 1" not in change.action.content

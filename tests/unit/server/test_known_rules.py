@@ -13,13 +13,16 @@ from tests.kit.pods.pod_specs import pods
 from shardwright.engines import Version
 from shardwright.engines.acl_roles import grants
 from shardwright.errors import SpecError
+from shardwright.members.security.password_findings import standing_findings
 from shardwright.members.security.user_findings import user_findings
 from shardwright.model.seat import Seat
 from shardwright.model.wire import ReplyError
 from shardwright.platforms.module_trial import trial_script
 from shardwright.rendering import render
+from shardwright.server import users
 from shardwright.server.accounts import Accounts, hashes_of, users_of
 from shardwright.server.known_rules import mistaken_rules, read_known_rules, rule_questions
+from shardwright.server.logins import standing
 from shardwright.server.rejected_lines import rejected_lines
 from shardwright.server.users import member_lines
 from shardwright.spec.load import loads
@@ -225,6 +228,17 @@ def test_servers_of_two_versions_differ_only_in_rules_that_both_know(new_rules, 
         for port, version, rules in ((1, "7.4.2", "+get"), (2, "8.0.2", new_rules))
     }
     assert [finding.code for finding in user_findings([], told, spec.security, unlike=())] == codes
+
+
+@pytest.mark.parametrize(("lacked", "severity"), [("+vsim", "warning"), ("+@read", "error")])
+def test_a_server_that_has_restarted_with_vector_sets_is_healthy_before_the_next_deploy(lacked, severity):
+    security = spec_of("role: readonly").security
+    lines = [line.replace(f" {lacked} ", " ").encode() for line in users.lines(security)]
+    password = ENVIRON["PASSWORD"].encode()
+    replies = [lines, [b"requirepass", password], [b"masterauth", password], [b"masteruser", b""], [b"master"]]
+    state = standing([*replies, b"redis_version:8.8.0\r\n", [[b"vismember"]]], security)
+    (finding,) = standing_findings({Seat("h:1", "h"): state})
+    assert (finding.code, finding.severity) == ("user-unlike", severity)
 
 
 def test_the_login_of_replicas_reaches_an_old_file_without_the_rules_of_a_new_module():

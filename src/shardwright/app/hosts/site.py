@@ -58,7 +58,12 @@ from shardwright.platforms.hosts.blueprint.paths import HostPaths
 from shardwright.platforms.hosts.changes import retired_files
 from shardwright.platforms.hosts.changes.actions import InstallPackages
 from shardwright.platforms.hosts.changes.meanings import coming_restart, meaning
-from shardwright.platforms.hosts.changes.pending_files import switches_servers, user_changes, without_pending
+from shardwright.platforms.hosts.changes.pending_files import (
+    switches_servers,
+    user_changes,
+    without_pending,
+    without_untried,
+)
 from shardwright.platforms.hosts.changes.plan import (
     Change,
     Interim,
@@ -612,7 +617,9 @@ class HostSite(RunHosts, FiltersBus, KeepsDisks, KeepsLook, OffersRoll, StartsSe
 
         def due_changes(stage: Stage, host: HostInspection) -> Sequence[Change]:
             changes = stage_changes(host, stage, stages, settled=settled)
-            return changes if settled else self.pending.hold_back(host, changes)
+            if settled:
+                return without_untried(changes, *host.blueprint_and_state)
+            return self.pending.hold_back(host, changes)
 
         # A play may lack the task that calls `catch_up`.
         catch_up.reset_clones(self)
@@ -711,11 +718,11 @@ class HostSite(RunHosts, FiltersBus, KeepsDisks, KeepsLook, OffersRoll, StartsSe
             return nodes_conf_copies.copy_changes(*host.blueprint_and_state, identities, changed=changed)
 
         def deferred_files(host: HostInspection) -> Sequence[Change]:
-            """The files of servers whose persistence was switched while they ran."""
+            """The files of servers whose persistence was switched while they ran, or whose new engine knows more rules."""
             if not host.deferred:
                 return ()
             self.access.look(host)
-            return host.wanted(settled=True).of(Stage.FILES)
+            return without_untried(host.wanted(settled=True).of(Stage.FILES), *host.blueprint_and_state)
 
         def old_files(host: HostInspection) -> Sequence[Change]:
             if host.deferred:  # its configuration is final only now

@@ -43,7 +43,13 @@ def standing_findings(standings: Mapping[Seat, AuthState], *, stale_files: bool 
             field = f"users.{user}.retired"
             hint = f"if one of them is an old password, write it as {field}, and deploy: the servers then refuse it"
             yield Finding("password-unnamed", Severity.WARNING, name, text, hint)
-        if unlike := sorted(standing.to_set | standing.to_limit | standing.leaked):
+        # That follows any restart with a newer engine, and takes nothing from clients. So it must not stop a reboot.
+        if behind := sorted(standing.behind_role):
+            text = (
+                f"{name} has commands of vector sets or modules that the roles of {', '.join(behind)} do not allow yet"
+            )
+            yield Finding("user-unlike", Severity.WARNING, name, text, "run a deploy: it allows them")
+        if unlike := sorted((standing.to_set - standing.behind_role) | standing.to_limit | standing.leaked):
             text = f"{name} differs from cluster.yml in the permissions or passwords of {', '.join(unlike)}"
             yield Finding("user-unlike", Severity.ERROR, name, text, "run a deploy: it sets them")
     if stale_files:

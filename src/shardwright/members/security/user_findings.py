@@ -22,7 +22,7 @@ from shardwright.model.option_words import ENVIRONMENT
 from shardwright.model.report import Finding, Severity
 from shardwright.model.seat import Seat
 from shardwright.server.accounts import Accounts, User, hashes_of, retired_hashes
-from shardwright.server.known_rules import KnownRules
+from shardwright.server.known_rules import KnownRules, role_grants
 from shardwright.spec.model import Security, UserSpec
 
 Told = Mapping[Seat, Accounts]
@@ -106,7 +106,7 @@ def _differing(told: Told, security: Security) -> Iterator[Finding]:
     """It is an error only for users and passwords of `cluster.yml`. A reverted edit leaves others on some servers."""
     named = {user.name: user for user in (security.default, *security.others, *security.member_users)}
     # In the middle of an upgrade, only some servers can have the rules for new commands.
-    known = reduce(or_, (accounts.known for accounts in told.values()), KnownRules())
+    known = reduce(or_, (accounts.known for accounts in told.values()), role_grants(security))
     for name in sorted({name for accounts in told.values() for name in accounts.users}):
         users = {seat: _fitted(accounts.users.get(name), known) for seat, accounts in told.items()}
         found = {seat: _compared(user) for seat, user in users.items()}

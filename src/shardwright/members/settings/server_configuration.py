@@ -57,7 +57,7 @@ def server_configuration(spec: ClusterSpec, servers: Servers, home: Home) -> str
     version = Version.parse(home.version) if home.version else versions.low
     directives = table(engine.product, version)
     if spec.kubernetes is None:
-        user_lines = [*users.lines(for_file(security, engine.product, version, home.absent_signs))]
+        user_lines = [*users.lines(for_file(security, engine.product, version, home.lacked_rules))]
     else:  # pods with different images and modules share this file
         user_lines = [*users.lines(security), *need_lines(security.needs)]
 

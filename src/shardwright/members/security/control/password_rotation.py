@@ -394,6 +394,8 @@ class Rotation:
     ) -> None:
         """Remove old passwords and rights from all servers. Call this only while all of them can log in to each other.
 
+        First, it adds the rules that servers know since their restart.
+
         Args:
             seats: all servers.
             progress: is told about each phase.
@@ -403,10 +405,14 @@ class Rotation:
             ApplyError: ``password-not-admitted``: some servers don't accept or don't use the new password, so nothing
                 was removed; or some servers did not apply the change.
         """
-        if not self.retires:
+        if not self.retires and not self.security.needs:
             return
         wanted = valid(self.security)
         found = self.survey(seats)
+        if self.security.needs:  # a server that has restarted with a newer engine knows rules that its file lacked
+            found = self._set_users(found, progress)
+        if not self.retires:
+            return
         phases = self.forecast(found)[1]
         if not phases or (read is not None and any(str(step) not in read for step in steps_of(phases))):
             return

@@ -52,7 +52,7 @@ def blueprint(
     user_namespaces: bool = True,
     huge_pages: bool = True,
     version: str = "",
-    absent_signs: frozenset[str] = frozenset(),
+    lacked_rules: frozenset[str] = frozenset(),
     kept_certificate: str = "",
 ) -> Blueprint:
     """Everything that `host` needs for the processes of its seats.
@@ -67,7 +67,7 @@ def blueprint(
         user_namespaces: whether the host allows them. Otherwise, the units do without.
         huge_pages: false if the host has transparent huge pages turned off. Then they stay off.
         version: the version of the engine that is installed there; empty if none is, or if it is unknown.
-        absent_signs: see `Home.absent_signs`.
+        lacked_rules: see `Home.lacked_rules`.
         kept_certificate: the certificate that the host keeps, as PEM; empty if it gets that of `certificates`.
 
     Raises:
@@ -80,7 +80,7 @@ def blueprint(
     site = replace(_site(spec, host, engine, needs), sentinels=sentinels, servers=servers)
     if not version and isinstance(engine.source, BundleSource):
         version = engine.source.version
-    site = replace(site, selinux=selinux, user_namespaces=user_namespaces, version=version, absent_signs=absent_signs)
+    site = replace(site, selinux=selinux, user_namespaces=user_namespaces, version=version, lacked_rules=lacked_rules)
     listeners = spec.listeners.on(site.host.address) if is_ip(site.host.address) else ()
     kernel = _kernel(spec, listeners, "madvise" if huge_pages else "never") if site.user else ()
     seats = {seat: at for seat, at in sorted(endpoints.items()) if seat.host == host}
@@ -189,7 +189,7 @@ def _running(
         peers=peers,
         zone=seat.zone,
         version=site.version,
-        absent_signs=site.absent_signs,
+        lacked_rules=site.lacked_rules,
     )
     instance = Instance(
         seat=seat,

@@ -31,6 +31,7 @@ from shardwright.platforms.hosts.blueprint.paths import HostPaths
 from shardwright.platforms.hosts.bundle.facts import BundleFacts
 from shardwright.platforms.hosts.firewall.wanted import as_far_as_possible
 from shardwright.platforms.hosts.state.kernel_settings import allows_user_namespaces, forbids_huge_pages
+from shardwright.platforms.hosts.state.lacked_rules import lacked_rules
 from shardwright.platforms.hosts.state.model import HostState
 from shardwright.server.start_lines import start_lines
 from shardwright.spec.model import ClusterSpec, HostSpec, ServiceManager
@@ -47,7 +48,7 @@ class _Traits(NamedTuple):
     huge_pages: bool = True
     version: str = ""
     kept_certificate: str = ""
-    absent_signs: frozenset[str] = frozenset()
+    lacked_rules: frozenset[str] = frozenset()
 
 
 class HostBlueprints:
@@ -80,8 +81,10 @@ class HostBlueprints:
         if self._bundle is not None and version == self._bundle.version:
             version = ""
         traits = _Traits(bool(state.selinux), allows_user_namespaces(state), not forbids_huge_pages(state), version)
-        traits = traits._replace(kept_certificate=self._kept_certificate(host, state), absent_signs=state.absent_signs)
+        traits = traits._replace(kept_certificate=self._kept_certificate(host, state))
         manager = state.manager if state.manager in self._specs else next(iter(self._specs))
+        if self._spec.security.needs:
+            traits = traits._replace(lacked_rules=lacked_rules(self._blueprint(host, manager, _Traits()), state))
         return as_far_as_possible(self._blueprint(host, manager, traits), state.firewall)
 
     def _kept_certificate(self, host: HostSpec, state: HostState) -> str:

@@ -43,7 +43,7 @@ class HostValues:
         selinux: whether the host has SELinux.
         user_namespaces: whether it allows them.
         version: see `Home.version`.
-        absent_signs: see `Home.absent_signs`.
+        lacked_rules: see `Home.lacked_rules`.
     """
 
     spec: ClusterSpec
@@ -57,7 +57,7 @@ class HostValues:
     selinux: bool = False
     user_namespaces: bool = True
     version: str = ""
-    absent_signs: frozenset[str] = frozenset()
+    lacked_rules: frozenset[str] = frozenset()
 
     @property
     def manager(self) -> ServiceManager:

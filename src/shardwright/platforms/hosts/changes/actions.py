@@ -135,14 +135,6 @@ class ReplaceUsers:
 
 
 @dataclass(frozen=True, slots=True)
-class DropRules:
-    """Remove these ACL rules from the users of an existing configuration. The content of `file` is not used."""
-
-    file: File
-    rules: tuple[str, ...]
-
-
-@dataclass(frozen=True, slots=True)
 class Relabel:
     """Give files and directories the SELinux labels that the host's policy names for their paths."""
 
@@ -202,7 +194,6 @@ Action = (
     | RenameMark
     | RetireFiles
     | ReplaceUsers
-    | DropRules
     | Relabel
     | ReloadManager
     | Remove

@@ -25,7 +25,6 @@ from shardwright.platforms.hosts.blueprint.model import (
 from shardwright.platforms.hosts.changes.actions import (
     AcceptMove,
     CreateUser,
-    DropRules,
     EnableInstances,
     FirewallChange,
     InstallBundle,
@@ -123,7 +122,6 @@ def batch_script(changes: Sequence[Change], blueprint: Blueprint, family: str, l
         library += [f"proof_file={shlex.quote(Names.of(blueprint).proof_file)}", script_text("firewall.sh")]
     if any(isinstance(c.action, TryModules) for c in changes):
         library += [render("sh/as_user.sh", {}), script_text("modules.sh")]
-    library += [render("sh/fit_rules.sh", {})] if any(isinstance(c.action, DropRules) for c in changes) else []
     library += [takeover.library()] if any(isinstance(c.action, TakeOver) for c in changes) else []
     return "\n".join([*library, *steps, f"printf '{_STATE}\\n'", look, "exit 0"])
 
@@ -228,8 +226,6 @@ class _Writer:
                 return self._file(how, number, file)
             case ReplaceUsers(file):
                 return self._file(how, number, file, "put_users")
-            case DropRules(file, rules):
-                return self._call("step", number, "put_without", file.path, file.owner, file.group, file.mode, *rules)
             case Directory(path, owner, group, mode):
                 return self._call("step", number, "folder", path, owner, group, mode)
             case NamedPath(_, setting, path):

@@ -15,8 +15,7 @@ from shardwright.platforms.hosts.state.running_instances import is_running
 from shardwright.server.setting_changes import file_edits
 
 _ROUTINE = (
-    actions.DropRules
-    | actions.MarkInstances
+    actions.MarkInstances
     | actions.ReloadManager
     | actions.ReplaceUsers
     | actions.RestartInstances  # the plan of the servers has each of their restarts

@@ -11,13 +11,20 @@ from dataclasses import replace
 from shardwright.engines import VersionRange, engine_of
 from shardwright.platforms.hosts.blueprint.model import Blueprint, File, Instance
 from shardwright.platforms.hosts.changes.actions import ReplaceUsers
-from shardwright.platforms.hosts.changes.plan import Change, Interim, Stage, file_changes
+from shardwright.platforms.hosts.changes.plan import Change, Interim, Stage, awaits_program, file_changes
 from shardwright.platforms.hosts.changes.plan import changes as all_changes
 from shardwright.platforms.hosts.state.model import HostState
 from shardwright.platforms.hosts.state.running_instances import is_running
 from shardwright.platforms.hosts.takeover.old_servers import awaiting_takeover
 from shardwright.server.config_lines import values_of
-from shardwright.server.pending_settings import BUS_ENCRYPTION, FileChange, assumed_file, eviction_limit, has_switch
+from shardwright.server.pending_settings import (
+    BUS_ENCRYPTION,
+    VETTED,
+    FileChange,
+    assumed_file,
+    eviction_limit,
+    has_switch,
+)
 from shardwright.server.restore_access import PREFIX
 from shardwright.server.users import UserLines
 
@@ -34,6 +41,11 @@ def without_pending(
         else:
             due.append(change)
     return tuple(due)
+
+
+def without_untried(changes: Sequence[Change], blueprint: Blueprint, state: HostState) -> Sequence[Change]:
+    """The last changes of a deploy. If it has not restarted the servers for their new engine, some settings still wait."""
+    return without_pending(changes, blueprint, state, (VETTED,)) if awaits_program(blueprint, state) else changes
 
 
 def of_server_files(changes: Iterable[Change], blueprint: Blueprint) -> list[Change]:

@@ -17,9 +17,6 @@ from dataclasses import dataclass, field, replace
 from enum import StrEnum
 
 from shardwright.engines import Version, VersionRange, engine_of, identify_binary
-from shardwright.engines.acl_roles import split_rules
-from shardwright.engines.module_rules import every_rule, is_too_new
-from shardwright.engines.rules import command_rules
 from shardwright.errors import ObservationError
 from shardwright.platforms.guard_header import NEWER
 from shardwright.platforms.hosts.blueprint.model import (
@@ -29,7 +26,6 @@ from shardwright.platforms.hosts.blueprint.model import (
     File,
     Instance,
     PackageSource,
-    ProgramSource,
 )
 from shardwright.platforms.hosts.blueprint.sidecars import install_sidecars, sidecar_services
 from shardwright.platforms.hosts.changes import retired_files
@@ -37,7 +33,6 @@ from shardwright.platforms.hosts.changes.actions import (
     AcceptMove,
     Action,
     CreateUser,
-    DropRules,
     EnableInstances,
     InstallBundle,
     InstallNfsClient,
@@ -61,11 +56,12 @@ from shardwright.platforms.hosts.state.data_directories import awaiting_disk
 from shardwright.platforms.hosts.state.deployed_guard import newer_guard_on, without_guard
 from shardwright.platforms.hosts.state.host_questions import OPENSSL, give_back_path, parent
 from shardwright.platforms.hosts.state.kernel_settings import kernel_warnings, meets, own_settings
+from shardwright.platforms.hosts.state.lacked_rules import too_new_rules
 from shardwright.platforms.hosts.state.marks import former_name
 from shardwright.platforms.hosts.state.model import HostState, PathState
 from shardwright.platforms.hosts.state.named_paths import rotation_files, unprepared_paths
 from shardwright.platforms.hosts.state.neighbours import neighbour_units
-from shardwright.platforms.hosts.state.offers import coming_version, install_text
+from shardwright.platforms.hosts.state.offers import install_text
 from shardwright.platforms.hosts.state.running_instances import has_left, is_running, server_process, sha256_of
 from shardwright.platforms.hosts.state.system_programs import nfs_client_package, system_packages
 from shardwright.platforms.hosts.storage.pending_mounts import is_listed, is_mounted, remount_warnings
@@ -116,7 +112,8 @@ class HostChanges:
         changes: in order.
         warnings: (code, text) of differences that we can't change, such as a kernel setting in a container.
         restart_needed: (instance's name, the files that differ from those that the running server started with).
-        deferred: names of instances whose `appendonly` line still follows their data.
+        deferred: names of instances whose `appendonly` line still follows their data, or whose files get
+            further rules once they run the new engine.
     """
 
     changes: tuple[Change, ...]
@@ -154,7 +151,6 @@ def changes(
         warnings.append((NEWER, newer.warning))
     diskless = awaiting_disk(blueprint, state, given_up)
     found = [
-        *_before_older_engine(blueprint, state),
         *engine_changes(blueprint, state),
         *_tools(blueprint, state),
         *_mounts(blueprint, state),
@@ -175,7 +171,7 @@ def changes(
         tuple(found),
         tuple(warnings),
         tuple(_restarts(blueprint, state)),
-        tuple(deferred),
+        tuple(dict.fromkeys((*deferred, *_awaiting_rules(blueprint, state)))),
     )
 
 
@@ -252,31 +248,6 @@ def engine_changes(blueprint: Blueprint, state: HostState) -> Iterator[Change]:
         has_bundle = _has_bundle(blueprint, engine.source, state)
         if not has_bundle or not engine_fits(blueprint, state):
             yield Change(Stage.ENGINE, f"install the bundle {engine.source.target}", InstallBundle())
-
-
-def _before_older_engine(blueprint: Blueprint, state: HostState) -> Iterator[Change]:
-    """Files are written after the installation. In between, an older engine must still start with the old ones."""
-    engine = blueprint.engine
-    installed = state.installed_version(engine.product)
-    if installed is None or isinstance(engine.source, ProgramSource):
-        return
-    if isinstance(engine.source, BundleSource):
-        coming = Version.parse(engine.source.version) if engine.source.version else installed
-    elif (versions := VersionRange.parse(engine.versions)).contains(installed):
-        return
-    else:
-        coming = coming_version(state) or versions.low
-    if coming.series >= installed.series:
-        return
-    files = {file.path: file for file in blueprint.files}
-    for server in blueprint.servers:
-        lines = state.config_of(server.name).splitlines()
-        rules = command_rules(rule for line in lines if line.startswith("user ") for rule in split_rules(line)[2:])
-        if "user" in lines:  # a host tells no more of a line that may hold a password
-            rules = tuple(every_rule())
-        if lacked := sorted({rule for rule in rules if is_too_new(engine.product, coming, rule)}):
-            text = f"remove the rules that the older engine lacks from {server.config}"
-            yield Change(Stage.ENGINE, text, DropRules(files[server.config], tuple(lacked)))
 
 
 def _tools(blueprint: Blueprint, state: HostState) -> Iterator[Change]:
@@ -531,6 +502,13 @@ def _deferred(blueprint: Blueprint, state: HostState) -> dict[str, str]:
         if needed != wished[2]:
             found[instance.name] = needed
     return found
+
+
+def _awaiting_rules(blueprint: Blueprint, state: HostState) -> list[str]:
+    """The names of the servers whose files may get further ACL rules after their restart."""
+    if blueprint.rule_needs and too_new_rules(blueprint, state) and awaits_program(blueprint, state):
+        return [server.name for server in blueprint.servers]
+    return []
 
 
 def _as_deferred(file: File, blueprint: Blueprint, deferred: dict[str, str]) -> File:

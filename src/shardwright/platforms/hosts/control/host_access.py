@@ -71,7 +71,7 @@ class HostInspection:
         unsure: whether a change was started there and its outcome is unknown.
         warnings: for the report: codes, by text.
         restart_needed: by instance, the files that a restart would load.
-        deferred: instances whose `appendonly` line is written only after the running server has switched.
+        deferred: instances whose files are final only after the running server has switched or restarted.
         changes_wanted: how many changes `judge` found last.
         drift: the result of `compare`, if the run asks for it.
         clock: the host's clock minus ours and the possible error, in seconds.

@@ -70,13 +70,6 @@ put_users() { # like `put`, but stdin has only `user` lines, which replace those
   printf '%s\n' "$encoded" | put "$@"
 }
 
-put_without() { # <path> <owner> <group> <mode> <rule>...: like `put_again`, but users lose these rules
-  with_file "$1" cat >"$work/whole" || return 1
-  (shift 4 && without_rules "$@") <"$work/whole" >"$work/others" || return 1
-  encoded=$(base64 <"$work/others") || return 1
-  printf '%s\n' "$encoded" | put "$1" "$2" "$3" "$4"
-}
-
 # Another user may replace the new file by a link at any moment. So root changes only the file that it holds open.
 put_among_others() { # <./name> <owner> <group> <mode>, base64 on stdin
   rm -f ./.shardwright.* 2>/dev/null

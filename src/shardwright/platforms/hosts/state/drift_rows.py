@@ -14,7 +14,6 @@ from shardwright.model.option_words import ENVIRONMENT
 from shardwright.platforms.hosts.blueprint.model import Blueprint, Directory, File, KernelSetting, Mount
 from shardwright.platforms.hosts.changes.actions import (
     CreateUser,
-    DropRules,
     EnableInstances,
     FirewallChange,
     InstallBundle,
@@ -96,7 +95,7 @@ def _of(change: Change, blueprint: Blueprint, state: HostState) -> Iterator[Drif
             yield _drift("drift-mount", Truth.FILE, host, action.target, text, found)
         case FirewallChange():
             yield _firewall_change(action, host)
-        case TryModules() | DropRules():
+        case TryModules():
             return
         case CreateUser():
             wanted = "a system user with its group"
