@@ -71,7 +71,7 @@ def deploy(environment, allowed, progress, **_):
     if refusal := missing_consent((Hazard("moves-most-slots", "cache", "most slots move"),), allowed, "the deploy"):
         raise refusal
     shards = [SimpleNamespace(primary=None, replicas=[None])] * 4
-    fields = dict(findings=(), shards=shards, sentinels=None, slots_served=16384, missing=())
+    fields = dict(findings=(), shards=shards, sentinels=None, slots_served=16384, missing=(), servers_healthy=True)
     report = make_dataclass("Report", fields)(**fields)
     return reconciler.Deployed(report, (), frozenset(f"pvc-{n}" for n in range(8)), frozenset())
 

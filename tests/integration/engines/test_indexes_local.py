@@ -111,6 +111,8 @@ def test_a_new_shard_and_its_replica_keep_the_index_through_a_stop_and_a_start(s
     create(site, "books")
     site.describe(8, fields.replace("shards: 3", "shards: 4"))
     run(site, "deploy", *CONSENT)
+    for port in site.ports:  # with a ping each second, the stop may never see all replicas level with their primaries
+        site.at(port).config_set("repl-ping-replica-period", 10)
     run(site, "stop", "--allow", "stops-servers")
     run(site, "start")
     assert [indexes(site, port) for port in site.ports] == [{"books"}] * 8
@@ -137,7 +139,7 @@ def test_a_shard_without_the_index_fails_the_proof_until_the_hint_is_followed(si
 
 def shard_with_index(site, servers, fields):
     """Deploy, and create the index `books`. Returns the port of one primary, and those of its replicas."""
-    site.describe(servers, f"{fields}\n{search(site, 21_020)}")
+    site.describe(servers, fields)
     run(site, "deploy")
     create(site, "books")
     wait_for(lambda: all(indexes(site, port) for port in site.ports))
@@ -148,11 +150,12 @@ def shard_with_index(site, servers, fields):
 @pytest.mark.long
 @pytest.mark.parametrize(("servers", "fields"), [(6, CLUSTER), (3, SENTINELS)], ids=["cluster", "sentinel"])
 def test_if_no_replica_has_the_index_one_is_synced_before_it_takes_over(site, servers, fields):
+    fields += f"\n{search(site, 21_020)}"
     primary, replicas = shard_with_index(site, servers, fields)
     for replica in replicas:
         site.at(replica).execute_command("SEARCH.FORGET", "books")
 
-    site.describe(servers, f"{fields}\n{search(site, 21_020)}", "hz: 11")
+    site.describe(servers, fields, "hz: 11")
     printed = run(site, "deploy", exits=1)
     assert f"here:{replicas[0]} differs from its primary here:{primary}: it lacks the search index 'books'" in printed
     assert site.at(primary).config_get("hz") == {"hz": "11"}
@@ -173,7 +176,7 @@ def test_if_no_replica_has_the_index_one_is_synced_before_it_takes_over(site, se
 @pytest.mark.long
 @pytest.mark.parametrize(("servers", "fields"), [(9, TWO_REPLICAS), (3, SENTINELS)], ids=["cluster", "sentinel"])
 def test_the_stop_of_a_primary_hands_over_to_the_replica_that_has_the_index(site, servers, fields):
-    primary, (lacking, complete) = shard_with_index(site, servers, fields)
+    primary, (lacking, complete) = shard_with_index(site, servers, f"{fields}\n{search(site, 21_020)}")
     site.at(lacking).execute_command("SEARCH.FORGET", "books")
     assert f"here:{lacking} differs from its primary" in run(site, "verify", exits=1)
 
