@@ -81,16 +81,19 @@ def standing(replies: Sequence[Reply], security: Security, *, after_leak: bool =
         uses_previous=is_previous_login(security.member_user(Role.REPLICATION), user, auth),
         has_adopted_login=_is_adopted_login(security, user or DEFAULT, auth),
         leaked_login=login_owner(user, auth, listed, security),
-        behind_role=_behind_role(found, listed, security),
+        behind_role=_behind_role(found, listed, security) if found.to_set and security.needs else frozenset(),
     )
 
 
 def _behind_role(found: AuthState, listed: users.Users, security: Security) -> frozenset[str]:
-    grants = role_grants(security)
-    if not found.to_set or not grants.lacked:
-        return frozenset()
-    without = {name: replace(user, rules=grants.fit_text(user.rules)) for name, user in listed.items()}
-    return found.to_set - users.to_set(without, grants.fit_users(security))
+    """The users that would be as `cluster.yml` says, if they had all `role_grants` of their role."""
+    added = role_grants(security).lacked
+    completed = dict(listed)
+    for user in security.users:
+        if user.name in found.to_set and user.name in listed:
+            rules = (listed[user.name].rules, *(rule for rule in user.rules if rule in added))
+            completed[user.name] = replace(listed[user.name], rules=" ".join(rules))
+    return found.to_set - users.to_set(completed, security)
 
 
 def _is_adopted_login(security: Security, name: str, password: str) -> bool:

@@ -234,6 +234,7 @@ def test_servers_of_two_versions_differ_only_in_rules_that_both_know(new_rules, 
 def test_a_server_that_has_restarted_with_vector_sets_is_healthy_before_the_next_deploy(lacked, severity):
     security = spec_of("role: readonly").security
     lines = [line.replace(f" {lacked} ", " ").encode() for line in users.lines(security)]
+    lines.append(f"user default on #{hashes_of(security.default)[0]} ~* &* +@all".encode())
     password = ENVIRON["PASSWORD"].encode()
     replies = [lines, [b"requirepass", password], [b"masterauth", password], [b"masteruser", b""], [b"master"]]
     state = standing([*replies, b"redis_version:8.8.0\r\n", [[b"vismember"]]], security)
