@@ -155,7 +155,8 @@ def ordinary_commands(commands: Iterable[str], replies: Sequence[Reply]) -> froz
         if not isinstance(reply, list):
             return frozenset()  # any command may be in that category
         guarded |= {name.decode("utf-8", "replace").lower() for name in reply if isinstance(name, bytes)}
-    return frozenset(commands) - guarded
+    # A module may give the category only to a command, and not to its subcommands, as RediSearch does with FT.CONFIG.
+    return frozenset(command for command in commands if guarded.isdisjoint((command, command.partition("|")[0])))
 
 
 def without_stranger(users: Mapping[str, User]) -> dict[str, User]:

@@ -50,6 +50,7 @@ def suggested(finding):
         ("flushdb keys", "FLUSHDB, KEYS", ["+keys"]),
         ("monitor", "MONITOR", []),
         ("FT.CONFIG", "FT.CONFIG", []),
+        ("FT.CONFIG|GET", "FT.CONFIG GET", []),
         ("FT._DROPIFX", "FT._DROPIFX", []),
         ("JSON.GET script|load", "JSON.GET, SCRIPT LOAD", ["+json.get", "+script|load"]),
         ("acl|list config|get role keys", "KEYS", ["+keys"]),
