@@ -23,6 +23,7 @@ from shardwright.model.wire import ReplyError, Silence
 from shardwright.modes.cluster.control.observation.observe import read_state
 from shardwright.modes.cluster.control.proof import verify_only
 from shardwright.modes.cluster.control.run import form_and_verify
+from shardwright.modes.cluster.migration_commands import DESCRIBE_IMPORT_COMMANDS
 from shardwright.modes.cluster.plan import plan
 
 EVEN = quick(THREE)
@@ -40,6 +41,7 @@ class Searching(Wrapping):
         indexes: the names of the indexes of each server.
         on_list: what happens after each of the next exchanges with FT._LIST.
         refusing: the servers that refuse FT._LIST.
+        refuses_imports: whether the servers lack a command that an atomic move needs.
         commands: all that were sent.
         reset: the servers that were reset. `promoted`: those that were asked to take over.
         trims_at: when the source of the last move deletes the moved keys.
@@ -51,7 +53,7 @@ class Searching(Wrapping):
         self.indexes = {server.seat: {"books"} for server in cluster.servers}
         self.reset, self.promoted = [], []
         self.on_list, self.refusing, self.commands = [], set(), []
-        self.trims_at = 0.0
+        self.trims_at, self.refuses_imports = 0.0, False
 
     def ask(self, requests, *, timeout):
         answers = self._inner.ask(requests, timeout=timeout)
@@ -71,6 +73,8 @@ class Searching(Wrapping):
                 return reply + b"search_number_of_indexes:%d\r\n" % len(self.indexes[seat])
             case ("FT._LIST",):
                 return ReplyError("NOPERM") if seat in self.refusing else [n.encode() for n in self.indexes[seat]]
+            case _ if command == DESCRIBE_IMPORT_COMMANDS and self.refuses_imports:
+                return [None]
             case ("CLUSTER", "RESET", *_):  # its full sync follows
                 self.indexes[seat] = {"books"}
                 self.reset.append(seat)
@@ -276,26 +280,34 @@ def test_a_reboot_passes_over_a_replica_without_the_index_and_refuses_if_none_ha
 
 
 @pytest.mark.parametrize(
-    ("version", "way", "harm"),
+    ("version", "harm"),
     [
-        (80_800, "expected to bring indexes along", "each query of such an index fails, on all shards"),
-        (80_200, "key by key", "each query of such an index fails, on all shards"),
-        (21_020, "key by key", "fail there, and miss the moved keys elsewhere"),
+        (80_200, "each query of such an index fails, on all shards"),
+        (21_020, "fail there, and miss the moved keys elsewhere"),
     ],
 )
-def test_the_consent_says_what_is_expected_and_what_queries_will_do(servers, version, way, harm):
+def test_the_consent_for_a_move_by_key_says_what_queries_will_do(servers, version, harm):
     servers.version = version
     servers.give(ONE, {"films"})
     with pytest.raises(PlanError, match="loses-indexes") as refusal:
         run(servers, SHIFTED)
     assert f"{TARGET} lacks the search index 'books' of {SOURCE}" in refusal.value.message
-    assert way in refusal.value.message
     assert harm in refusal.value.message
+
+
+def test_a_refused_atomic_move_goes_on_key_by_key_only_with_consent(servers):
+    servers.give(ONE, ())
+    servers.refuses_imports = True
+    with pytest.raises(PlanError, match="loses-indexes"):
+        run(servers, SHIFTED)
+    assert servers.sent("MIGRATE") == []
+    (error,) = errors(run(servers, SHIFTED, "loses-indexes").report)
+    assert error.code == "indexes-differ"
 
 
 def test_the_proof_waits_for_a_source_whose_module_defers_the_deletion_of_moved_keys(servers):
     servers.give(ONE, ())
-    report = run(servers, SHIFTED, "loses-indexes").report
+    report = run(servers, SHIFTED).report
     assert servers.sent("MIGRATE") == []
     assert servers.clock.now() >= servers.trims_at
     assert len(servers.sent("BGREWRITEAOF")) == len(ONE.members)

@@ -75,8 +75,7 @@ def three_shards_of_redis(site, version):
 @pytest.mark.covers("an atomic move with a search index")
 def test_a_new_shard_of_redis_8_gets_the_index_with_its_slots(site):
     shards(site, 4, three_shards_of_redis(site, 80_800))
-    assert "expected to bring indexes along" in run(site, "deploy", exits=4)
-    run(site, "deploy", *CONSENT)
+    run(site, "deploy")
     new = site.ports[3]
     assert indexes(site, new) == {"books"}
     assert site.at(new).dbsize() > 0
@@ -92,7 +91,7 @@ def test_a_new_shard_of_redis_8_gets_the_index_with_its_slots(site):
 def test_a_drained_shard_is_not_taken_for_one_with_keys_while_its_module_defers_their_deletion(site):
     modules = three_shards_of_redis(site, 80_800)
     shards(site, 4, modules)
-    run(site, "deploy", *CONSENT)
+    run(site, "deploy")
     site.describe(4, f"shards: 3\nreplicas: 0\nspread: none\nbus_offset: 10\n{modules}")
     run(site, "deploy", "--allow", "disconnects-clients")
     owners = [port for port in site.ports if port != site.ports[3]]
@@ -110,7 +109,7 @@ def test_a_new_shard_and_its_replica_keep_the_index_through_a_stop_and_a_start(s
     run(site, "deploy")
     create(site, "books")
     site.describe(8, fields.replace("shards: 3", "shards: 4"))
-    run(site, "deploy", *CONSENT)
+    run(site, "deploy")
     for port in site.ports:  # with a ping each second, the stop may never see all replicas level with their primaries
         site.at(port).config_set("repl-ping-replica-period", 10)
     run(site, "stop", "--allow", "stops-servers")

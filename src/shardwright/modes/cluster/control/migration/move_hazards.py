@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from dataclasses import replace
 
 from shardwright.engines.known_modules import OLD_INDEX, OLD_SEARCH, SEARCH, SEARCH_ASKS_ALL_SHARDS
@@ -10,7 +10,7 @@ from shardwright.errors import PlanError
 from shardwright.members.run_context import RunContext
 from shardwright.members.settings.control.module_data import find_key, require_indexes_of
 from shardwright.model.hazard_kind import HazardKind
-from shardwright.model.plan import Hazard, Plan
+from shardwright.model.plan import Hazard, Plan, Step
 from shardwright.model.seat import Seat
 from shardwright.model.server_modules import SearchIndexes
 from shardwright.model.slot_steps import MigrateSlots
@@ -32,25 +32,24 @@ def with_move_hazards(plan: Plan, topology: Topology, state: ClusterState, conte
         ObservationError: ``command-unanswered``.
     """
     hazards = (
-        *index_hazards(plan, state, context.transport),
+        *index_hazards(plan.steps, state, context.transport),
         *rule_hazards(plan, state, context.transport),
         *large_key_hazards(plan, topology, state, context),
     )
     return replace(plan, hazards=(*plan.hazards, *hazards))
 
 
-def index_hazards(made: Plan, state: ClusterState, transport: Transport) -> Iterator[Hazard]:
-    """A hazard for each server that gets slots from one with search indexes that it lacks.
+def index_hazards(steps: Iterable[Step], state: ClusterState, transport: Transport) -> Iterator[Hazard]:
+    """A hazard for each server that gets slots without the search indexes of their source.
 
-    A move by key does not take along the indexes that a server keeps beside its keys. By RediSearch's source, an atomic
-    one does, but that has never run with shardwright. RediSearch 1 keeps each index in keys of many slots, which it reads
-    on one server.
+    A move by key does not take along the indexes that a server keeps beside its keys. An atomic import does.
+    RediSearch 1 keeps each index in keys of many slots, which it reads on one server.
 
     Raises:
         PlanError: ``index-not-movable``.
         ObservationError: ``command-unanswered``.
     """
-    moves = [step for step in made.steps if isinstance(step, MigrateSlots)]
+    moves = [step for step in steps if isinstance(step, MigrateSlots)]
     sources = {move.node: state.nodes[move.node].view for move in moves}
     if key := find_key(_having(OLD_SEARCH, sources), {OLD_INDEX}, transport, only=True):
         text = (
@@ -63,29 +62,28 @@ def index_hazards(made: Plan, state: ClusterState, transport: Transport) -> Iter
     # A server that is still to be installed has no process, and no index.
     indexes = {seat: SearchIndexes() for move in moves for seat in (move.node, move.target)}
     indexes |= require_indexes_of([seat for seat in indexes if not state.nodes[seat].view.is_expected], transport)
+    # Atomic moves come first. One is enough to bring an index, even if other sources send their keys one by one.
+    for move in moves:
+        if move.imported:
+            indexes[move.target] = SearchIndexes.of_all([indexes[move.target], indexes[move.node]])
     texts: dict[Seat, str] = {}
-    # One atomic move is enough to bring an index, even if other sources send their keys one by one.
-    for move in sorted(moves, key=lambda move: not move.imported):
-        if lacked := lacked_indexes(indexes[move.target], indexes[move.node]):
-            texts.setdefault(move.target, f"{move.target} lacks {lacked} of {move.node}. {_outlook(move, state)}")
+    for move in moves:
+        lacked = lacked_indexes(indexes[move.target], indexes[move.node])
+        if lacked and move.target not in texts:
+            texts[move.target] = (
+                f"{move.target} lacks {lacked} of {move.node}. The slots move key by key, which brings no index along: "
+                f"{_harm(sources[move.node])}, until you create it again"
+            )
     for target, text in texts.items():
         yield Hazard(HazardKind.LOSES_INDEXES, str(target), text)
 
 
-def _outlook(move: MigrateSlots, state: ClusterState) -> str:
-    """What will become of the indexes that the target lacks, and of their queries."""
-    source = state.nodes[move.node].view
+def _harm(source: NodeView) -> str:
+    """What queries do while a shard lacks their index."""
     module = loaded_module(source.modules, SEARCH)
     if source.product == "redis" and module is not None and module.version >= SEARCH_ASKS_ALL_SHARDS:
-        harm = "each query of such an index fails, on all shards"
-    else:
-        harm = "queries of such an index fail there, and miss the moved keys elsewhere"
-    if move.imported:
-        return (
-            "The atomic move is expected to bring indexes along, but that is not tested with a real RediSearch. If it "
-            f"does not, the proof fails, and {harm}, until you create it again"
-        )
-    return f"The slots move key by key, which brings no index along: {harm}, until you create it again"
+        return "each query of such an index fails, on all shards"
+    return "queries of such an index fail there, and miss the moved keys elsewhere"
 
 
 def _having(name: str, views: dict[Seat, NodeView]) -> dict[Seat, NodeView]:

@@ -21,11 +21,13 @@ from shardwright.errors import ApplyError
 from shardwright.members.replication.control.bandwidth import BandwidthLimit
 from shardwright.members.replication.control.server_work import ServerWork
 from shardwright.members.run_context import RunContext
+from shardwright.model.consent import require_allowed
 from shardwright.model.progress import reporting
 from shardwright.model.seat import Seat
 from shardwright.model.slot_steps import MigrateSlots
 from shardwright.model.wire import Answer, Command, ReplyError, Silence
 from shardwright.model.wording import count
+from shardwright.modes.cluster.control.migration.move_hazards import index_hazards
 from shardwright.modes.cluster.control.migration.redis_atomic_indexes import ArrivingIndexes
 from shardwright.modes.cluster.control.migration.redis_atomic_replicas import await_copies
 from shardwright.modes.cluster.control.migration.redis_atomic_tasks import (
@@ -92,6 +94,7 @@ class SlotImports:
 
         Raises:
             ApplyError: ``replicas-unconfirmed``; ``step-refused`` if a target has dropped keys, or can't save an index.
+            PlanError: ``hazard-not-allowed``, if a move by key would leave a search index behind.
         """
         able = {seat for seat, view in self._before.views.items() if supports(view, Capability.ATOMIC_SLOT_IMPORT)}
         if sources := able.intersection(step.node for step in steps):
@@ -107,7 +110,11 @@ class SlotImports:
             ):
                 await_trim(step.target, self._context)
         by_key = {replace(step, atomic=False, imported=False): step for step in self._by_key}
-        return by_key | {step: step for step in steps if not step.imported}
+        rests = by_key | {step: step for step in steps if not step.imported}
+        # The first plan may have counted on an import to bring the search indexes.
+        hazards = [*index_hazards(rests, self._before, self._transport)]
+        require_allowed(hazards, self._context.allowed, "the move by key")
+        return rests
 
     def _import_all(self, steps: Sequence[MigrateSlots]) -> None:
         targets = sorted({step.target for step in steps})
