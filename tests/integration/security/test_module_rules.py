@@ -94,9 +94,13 @@ def test_a_build_without_vector_sets_starts_with_a_readonly_user(local):
 
 
 @pytest.mark.long
-def test_readonly_reads_vector_sets_after_an_upgrade(local):
+@pytest.mark.parametrize("is_stopped", [False, True])
+def test_readonly_reads_vector_sets_after_an_upgrade(local, is_stopped):
     write(local, "role: readonly", server=release_or_skip("redis", "7.0"))
     run(local, "deploy")
+    if is_stopped:
+        service = next(local.directory.glob("base/prefix/*/shardwright-service"))
+        subprocess.run([service, "stop", str(local.ports[0])], check=True, timeout=120)
     write(local, "role: readonly", server=of_conda("redis", "8.8"))
     run(local, "deploy", *RESTARTS)
 

@@ -1,5 +1,6 @@
 """The files of a host suit the engine that is installed there, whatever `cluster.yml` allows or wants."""
 
+from contextlib import nullcontext
 from dataclasses import replace
 from pathlib import Path
 from types import SimpleNamespace
@@ -8,12 +9,14 @@ import pytest
 
 from shardwright.app.environment import Environment
 from shardwright.app.hosts.configure_host import apply_changes
+from shardwright.app.reboot.host_machine import HostMachine
 from shardwright.errors import PlanError
 from shardwright.platforms.hosts.changes.pending_files import of_server_files, without_untried
 from shardwright.platforms.hosts.changes.plan import Stage
 from shardwright.platforms.hosts.control.host_access import HostInspection
-from shardwright.platforms.hosts.state.model import DataState, ProcessState, UnitState
+from shardwright.platforms.hosts.state.model import DataState, PathState, ProcessState, UnitState
 from shardwright.platforms.hosts.state.preflight import unsupported
+from shardwright.platforms.hosts.state.running_instances import sha256_of
 from shardwright.spec.load import loads
 from shardwright.spec.model import EngineChoice, Product
 
@@ -113,3 +116,30 @@ def test_the_last_files_of_a_deploy_without_restarts_lack_an_untried_setting(bar
     files = without_untried(host.wanted(settled=True).of(Stage.FILES), *host.seen)
     (change,) = of_server_files(files, host.blueprint)
     assert "\nof-a-later-patch 1" not in change.action.content
+
+
+@pytest.mark.parametrize(("written", "has_rule"), [("+@read", False), ("+@read +vsim", True)])
+def test_a_stopped_server_gets_no_newer_rule_than_its_file_has(bare, written, has_rule):
+    state = replace(bare, engine=REDIS_8, config_lines=(("h1:6379", f"user reports on {written}"),))
+    host = inspected(with_reader("any"), state)
+    assert any(" +vsim" in file.content for file in host.blueprint.files) == has_rule
+
+
+@pytest.mark.parametrize(("settings", "is_refused"), [((), False), ((("hz", "20"),), True)])
+def test_a_reboot_goes_on_with_the_files_from_before_its_upgrade(bare, settings, is_refused):
+    spec = with_reader("any")
+    before = inspected(spec, replace(running(spec, bare, REDIS_7), engine=REDIS_7)).blueprint
+    (server,) = before.servers
+    file = next(file for file in before.files if file.path == server.config)
+    state = replace(
+        running(spec, bare, REDIS_8),
+        units=((server.service, UnitState(load="loaded", active="active", enabled="enabled", pid=7)),),
+        paths=((file.path, PathState("file", file.mode, file.owner, file.group, sha256_of(file.content))),),
+        config_lines=tuple((server.name, line) for line in file.content.splitlines()),
+    )
+    spec = replace(spec, settings=settings)
+    machine = object.__new__(HostMachine)
+    machine._who, machine._host = "h1", inspected(spec, state)
+    machine._site = SimpleNamespace(access=Environment(Path("cluster.yml"), spec))
+    with pytest.raises(PlanError, match="would not come back") if is_refused else nullcontext():
+        machine._require_deployed()

@@ -19,12 +19,14 @@ from shardwright.model.reboot import BootState, Note
 from shardwright.model.wording import listed
 from shardwright.platforms.hosts.blueprint.model import File
 from shardwright.platforms.hosts.changes.actions import EnableInstances
+from shardwright.platforms.hosts.changes.plan import changes
 from shardwright.platforms.hosts.changes.restarts import start_states
 from shardwright.platforms.hosts.control.host_access import HostInspection
 from shardwright.platforms.hosts.control.lock import ClusterLock
 from shardwright.platforms.hosts.control.rebooter import SECONDS, Rebooter
 from shardwright.platforms.hosts.script_errors import subject
 from shardwright.platforms.hosts.state.host_questions import script_text
+from shardwright.platforms.hosts.state.lacked_rules import unwritten_grants
 from shardwright.spec.model import ServiceManager
 
 _DEPLOY_FIRST = "deploy first, then run the same command again"
@@ -118,10 +120,16 @@ class HostMachine:
 
     def _require_deployed(self) -> None:
         """After a reboot, the servers must start, and with the settings that they have now."""
-        configs = {instance.config for instance in self._host.blueprint_and_state[0].servers}
+        blueprint, state = self._host.blueprint_and_state
+        wanted = self._host.wanted(settled=True)
+        # A patch may have brought an engine with new commands. Until a deploy allows them, the files are good as they are.
+        if grants := unwritten_grants(blueprint, state):
+            as_written = self._site.access.blueprints.fitting(self._host.spec, state, grants)
+            wanted = changes(as_written, state, settled=True)
+        configs = {instance.config for instance in blueprint.servers}
         pending = [
             change.text
-            for change in self._host.wanted(settled=True).changes
+            for change in wanted.changes
             if isinstance(change.action, EnableInstances)
             or (isinstance(change.action, File) and change.action.path in configs)
         ]

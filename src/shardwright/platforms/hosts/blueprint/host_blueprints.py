@@ -69,10 +69,11 @@ class HostBlueprints:
         """The blueprints of a host that is not inspected yet, by service manager."""
         return {manager: self._blueprint(host, manager, _Traits()) for manager in self._specs}
 
-    def fitting(self, host: HostSpec, state: HostState) -> Blueprint:
+    def fitting(self, host: HostSpec, state: HostState, without_rules: frozenset[str] = frozenset()) -> Blueprint:
         """The blueprint for the service manager and the engine that the host has, and for the way it is hardened.
 
-        The files follow the installed engine, not the wanted one: that reads them if a server restarts now.
+        The files follow the installed engine, not the wanted one: that reads them if a server restarts now. Their
+        users lack the `without_rules`, too.
         """
         installed = state.installed_version(engine_of(self._spec.engine.product.value).product)
         # Few lines depend on the version, and that of the bundle is the default. This spares a rendering.
@@ -84,7 +85,8 @@ class HostBlueprints:
         traits = traits._replace(kept_certificate=self._kept_certificate(host, state))
         manager = state.manager if state.manager in self._specs else next(iter(self._specs))
         if self._spec.security.needs:
-            traits = traits._replace(lacked_rules=lacked_rules(self._blueprint(host, manager, _Traits()), state))
+            lacked = lacked_rules(self._blueprint(host, manager, _Traits()), state)
+            traits = traits._replace(lacked_rules=lacked | without_rules)
         return as_far_as_possible(self._blueprint(host, manager, traits), state.firewall)
 
     def _kept_certificate(self, host: HostSpec, state: HostState) -> str:

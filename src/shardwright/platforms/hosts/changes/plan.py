@@ -56,7 +56,7 @@ from shardwright.platforms.hosts.state.data_directories import awaiting_disk
 from shardwright.platforms.hosts.state.deployed_guard import newer_guard_on, without_guard
 from shardwright.platforms.hosts.state.host_questions import OPENSSL, give_back_path, parent
 from shardwright.platforms.hosts.state.kernel_settings import kernel_warnings, meets, own_settings
-from shardwright.platforms.hosts.state.lacked_rules import too_new_rules
+from shardwright.platforms.hosts.state.lacked_rules import too_new_rules, untried_rules
 from shardwright.platforms.hosts.state.marks import former_name
 from shardwright.platforms.hosts.state.model import HostState, PathState
 from shardwright.platforms.hosts.state.named_paths import rotation_files, unprepared_paths
@@ -505,8 +505,10 @@ def _deferred(blueprint: Blueprint, state: HostState) -> dict[str, str]:
 
 
 def _awaiting_rules(blueprint: Blueprint, state: HostState) -> list[str]:
-    """The names of the servers whose files may get further ACL rules after their restart."""
-    if blueprint.rule_needs and too_new_rules(blueprint, state) and awaits_program(blueprint, state):
+    """The names of the servers whose files may get further ACL rules once they run the installed engine."""
+    if not blueprint.rule_needs:
+        return []
+    if untried_rules(blueprint, state) or (too_new_rules(blueprint, state) and awaits_program(blueprint, state)):
         return [server.name for server in blueprint.servers]
     return []
 
