@@ -19,14 +19,15 @@ looks_different() {
         }'
 }
 
-# PORT of this primary, REPLICAS: prints those that have as many search indexes as it has, unless all do. If none does, the stop
+# PORT of this primary, REPLICAS: prints the linked ones with as many search indexes as it has, unless all do. If none does, the stop
 # can't wait for a full sync, and an election would choose one of them anyway.
 with_all_indexes() (
     talk "$address" "$1" 'INFO modules'
     own_indexes=$(indexes_in_answer) complete='' mixed=''
     [ "$own_indexes" -gt 0 ] || return 0
     for where in $2; do
-        talk "${where%:*}" "${where##*:}" 'INFO modules' || continue
+        talk "${where%:*}" "${where##*:}" 'INFO replication modules' || continue
+        case $said in *master_link_status:up*) ;; *) continue ;; esac
         if [ "$(indexes_in_answer)" -ge "$own_indexes" ]; then complete="$complete$where$newline"; else mixed=yes; fi
     done
     [ -z "$mixed" ] || printf '%s' "$complete"

@@ -207,9 +207,20 @@ def test_a_replica_without_the_index_is_synced_again_before_it_takes_over(server
     assert steps[-1] == "FAILOVER"
 
 
-@pytest.mark.parametrize("names", [set(), {"books", "old"}])
-def test_a_replica_with_other_indexes_holds_up_no_work_and_is_synced_only_with_consent(servers, names):
-    servers.indexes[REPLICA] = names
+def test_a_replica_keeps_an_index_that_its_primary_lacks(servers):
+    servers.indexes[REPLICA] = {"books", "films"}
+    (error,) = errors(run(servers, EVEN, "recopies-replica").report)
+    assert "FT.CREATE to the primary" in error.hint
+    assert servers.reset == []
+
+
+def test_a_target_that_has_the_indexes_is_not_sent_them_again(servers):
+    assert errors(run(servers, SHIFTED).report) == []
+    assert servers.sent("CLUSTER", "MIGRATION", "IMPORT") == []
+
+
+def test_a_replica_without_an_index_holds_up_no_work_and_is_synced_only_with_consent(servers):
+    servers.indexes[REPLICA] = set()
     wanted = replace(EVEN, live=(*EVEN.live, ("cluster-replica-validity-factor", "7")))
     result = run(servers, wanted)
     assert result.changed
@@ -308,7 +319,7 @@ def test_a_refused_atomic_move_goes_on_key_by_key_only_with_consent(servers):
 def test_the_proof_waits_for_a_source_whose_module_defers_the_deletion_of_moved_keys(servers):
     servers.give(ONE, ())
     report = run(servers, SHIFTED).report
-    assert servers.sent("MIGRATE") == []
+    assert len(servers.sent("CLUSTER", "MIGRATION", "IMPORT")) == 1
     assert servers.clock.now() >= servers.trims_at
     assert len(servers.sent("BGREWRITEAOF")) == len(ONE.members)
     assert errors(report) == []

@@ -79,7 +79,7 @@ def test_a_new_shard_of_redis_8_gets_the_index_with_its_slots(site):
     new = site.ports[3]
     assert indexes(site, new) == {"books"}
     assert site.at(new).dbsize() > 0
-    assert "cmdstat_restore-asking" not in site.at(new).info("commandstats")
+    assert site.at(new).info("commandstats")["cmdstat__FT._RESTOREIFNX"]["calls"] == 1
     assert stored_keys(site) == sorted(KEYS)
 
     # The module writes no command for the index, so only a new base of the append-only file can have it.
@@ -88,7 +88,7 @@ def test_a_new_shard_of_redis_8_gets_the_index_with_its_slots(site):
 
 
 @pytest.mark.long
-def test_a_drained_shard_is_not_taken_for_one_with_keys_while_its_module_defers_their_deletion(site):
+def test_a_drained_shard_sends_no_index_to_shards_that_have_it(site):
     modules = three_shards_of_redis(site, 80_800)
     shards(site, 4, modules)
     run(site, "deploy")
@@ -96,9 +96,8 @@ def test_a_drained_shard_is_not_taken_for_one_with_keys_while_its_module_defers_
     run(site, "deploy", "--allow", "disconnects-clients")
     owners = [port for port in site.ports if port != site.ports[3]]
     assert sum(site.at(port).dbsize() for port in owners) == len(KEYS)
-    assert "trim is disabled by module" in site.log(site.ports[3])
     for port in owners:
-        assert "cmdstat_restore-asking" not in site.at(port).info("commandstats")
+        assert "cmdstat__FT._RESTOREIFNX" not in site.at(port).info("commandstats")
 
 
 @pytest.mark.long

@@ -58,7 +58,7 @@ def with_copied_successors(differing: Differences, steps: Iterable[Step]) -> Dif
 
 
 def with_allowed_copies(differing: Differences, links: Mapping[Seat, Seat], allowed: Collection[str]) -> Differences:
-    """`differing`, in which replicas with other search indexes need a copy, too, if the user has allowed that.
+    """`differing`, in which replicas that lack a search index need a copy, too, if the user has allowed that.
 
     `links` has the primary of each replica. If all replicas of a primary differ, only one of these is added, so that the
     others keep their data meanwhile.
@@ -67,7 +67,7 @@ def with_allowed_copies(differing: Differences, links: Mapping[Seat, Seat], allo
         return differing
     due = to_recopy(differing)
     with_equal_replica = {primary for replica, primary in links.items() if replica not in differing}
-    for replica in differing:
+    for replica in (seat for seat, difference in differing.items() if difference.lacks_index):
         primary = links[replica]
         if primary in with_equal_replica or all(links[other] != primary for other in due):
             due.add(replica)

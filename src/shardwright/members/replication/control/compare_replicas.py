@@ -194,6 +194,8 @@ def _findings(result: _Result, *, deep: bool) -> Iterator[Finding]:
         failure = f"{count(comparison.unreadable, 'read')} met keys that the servers do not serve"
     if result.difference:
         hint = recopy_hint(deep=deep and result.has_other_keys)
+        if not result.has_other_keys and not result.sample.lacks_index:  # a full sync may delete the only definition
+            hint = "note the definition with FT.INFO on the replica, and send its FT.CREATE to the primary"
         yield Finding("replica-differs", Severity.ERROR, replica, result.difference, hint, result.has_other_keys)
     elif failure:
         text = f"{replica} was not compared in full: {printable(failure)}"

@@ -62,10 +62,10 @@ def index_hazards(steps: Iterable[Step], state: ClusterState, transport: Transpo
     # A server that is still to be installed has no process, and no index.
     indexes = {seat: SearchIndexes() for move in moves for seat in (move.node, move.target)}
     indexes |= require_indexes_of([seat for seat in indexes if not state.nodes[seat].view.is_expected], transport)
-    # Atomic moves come first. One is enough to bring an index, even if other sources send their keys one by one.
+    # Atomic moves come first. One brings the indexes, but only to a target that has none: see `ArrivingIndexes`.
     for move in moves:
-        if move.imported:
-            indexes[move.target] = SearchIndexes.of_all([indexes[move.target], indexes[move.node]])
+        if move.imported and not indexes[move.target].count:
+            indexes[move.target] = indexes[move.node]
     texts: dict[Seat, str] = {}
     for move in moves:
         lacked = lacked_indexes(indexes[move.target], indexes[move.node])

@@ -25,6 +25,7 @@ from shardwright.model.consent import require_allowed
 from shardwright.model.progress import reporting
 from shardwright.model.seat import Seat
 from shardwright.model.slot_steps import MigrateSlots
+from shardwright.model.slots import SlotSet
 from shardwright.model.wire import Answer, Command, ReplyError, Silence
 from shardwright.model.wording import count
 from shardwright.modes.cluster.control.migration.move_hazards import index_hazards
@@ -56,6 +57,7 @@ SMALLEST = 32 * 2**20
 """Bytes of a window, on a source with up to 1 GiB."""
 SHARE = 1 / 32
 """The share of a larger source's data in one window."""
+_HAS_INDEXES = "the target has the search indexes, and RediSearch can crash if it gets them again"
 _INFO: Command = ("INFO", "replication", "stats")
 _LOOK: tuple[Command, ...] = (("CLUSTER", "INFO"), _INFO, LIST_TASKS)
 
@@ -85,6 +87,7 @@ class SlotImports:
         self._before, self._context, self._transport = before, context, context.transport
         self._queues: dict[MigrateSlots, deque[Window]] = {}
         self._by_key: dict[MigrateSlots, str] = {}
+        self._rests: dict[MigrateSlots, SlotSet] = {}
         self._failure = ""
         self._moved = self._total = 0
         self.failed: dict[MigrateSlots, str] = {}
@@ -109,7 +112,10 @@ class SlotImports:
                 self._context.progress, "change to key by key", f"{count(len(step.slots), 'slot')}; {reason}"
             ):
                 await_trim(step.target, self._context)
-        by_key = {replace(step, atomic=False, imported=False): step for step in self._by_key}
+        by_key = {}
+        for step in self._by_key:
+            if slots := self._rests.get(step, step.slots):
+                by_key[replace(step, slots=slots, atomic=False, imported=False)] = step
         rests = by_key | {step: step for step in steps if not step.imported}
         # The first plan may have counted on an import to bring the search indexes.
         hazards = [*index_hazards(rests, self._before, self._transport)]
@@ -125,24 +131,35 @@ class SlotImports:
         obstacles = self._obstacles(targets)
         if self._failure:
             return
+        indexes = ArrivingIndexes(steps, self._before, self._context)
         for step in steps:
             if step.target in obstacles:
                 self._by_key[step] = obstacles[step.target]
                 continue
+            if step in indexes.indexed and indexes.carriers.get(step.target) != step:
+                self._by_key[step] = _HAS_INDEXES
+                continue
             room = max(SMALLEST, self._before.nodes[step.node].view.load.dataset * SHARE)
             room = min(room, pace.share(WINDOW, len(targets)))
             self._queues[step] = deque(windows(step, room, self._transport, probe=True))
-            self._total += len(step.slots)
-        indexes = ArrivingIndexes(targets, self._before, self._context)
-        self._failure = await_copies({step.target for step in self._queues}, self._before, self._context)
+            if step in indexes.indexed:
+                self._queues[step] = deque([self._queues[step][0]])
+            self._total += sum(len(window.slots) for window in self._queues[step])
+        carriers = indexes.indexed & self._queues.keys()
+        self._failure = await_copies(
+            {step.target for step in (*self._queues, *indexes.indexed)}, self._before, self._context
+        )
         while self._queues and not self._failure:
             chosen = self._next_windows()
             pace.begin()
             self._await_ends(self._start(chosen))
             receivers = {window.step.target for window in chosen}
             self._failure = self._failure or await_copies(receivers, self._before, self._context)
-            indexes.save(receivers)
             pace.spend(sum(window.size for window in chosen))
+        if not self._failure:
+            indexes.save()
+            for step in carriers - self._by_key.keys():
+                self._by_key[step], self._rests[step] = _HAS_INDEXES, step.slots - step.slots.take(1)
         await_deferred_trims({step.node: self._before.views[step.node] for step in steps}, self._context)
 
     def _obstacles(self, targets: Sequence[Seat]) -> dict[Seat, str]:
@@ -234,8 +251,8 @@ class SlotImports:
     def _give_up(self, window: Window, reason: str) -> None:
         """Move the step key by key if this is its first window. Otherwise, end the phase."""
         if window.slots == window.step.slots.take(1):
-            self._queues.pop(window.step, None)
-            self._total -= len(window.step.slots)
+            dropped = (window, *self._queues.pop(window.step, ()))
+            self._total -= sum(len(one.slots) for one in dropped)
             self._by_key[window.step] = reason
         else:
             self._fail(reason)
