@@ -66,7 +66,7 @@ def test_modules_are_tried_loaded_and_kept_for_their_keys(pods: Pods, mode: str)
     assert "[module-unloadable]" in (said := deploy(TALLY, "/opt/modules/absent.so")[1]), said
     assert "absent.so" in said
     secret = pods.kubectl("get", "secret", "cache", "--output=jsonpath={.data}")
-    assert "[engine-lacks-command]" in (said := deploy(TALLY, rule="-tally.addd")[1]), said
+    assert "[engine-lacks-command]" in (said := deploy(TALLY, rule="-tally.absent")[1]), said
     assert pods.kubectl("get", "secret", "cache", "--output=jsonpath={.data}") == secret
     assert (pods.uids(), pods.kubectl("get", "configmap", "cache", "--output=yaml")) == before
     assert "modules" not in pods.kubectl("get", "statefulsets", "--output=name")

@@ -132,7 +132,7 @@ def test_a_rule_for_a_new_module_comes_and_goes_with_it(local):
     with pytest.raises(redis.exceptions.NoPermissionError):
         as_shop(local, "tally.add", "count", 1)
 
-    write(local, "role: app, rules: [-tally.addd]", modules=module)
+    write(local, "role: app, rules: [-tally.absent]", modules=module)
     assert "[engine-lacks-command]" in str(local.shardwright("plan", "."))
 
     write(local, "role: app")
