@@ -19,7 +19,9 @@ from shardwright.members.run_context import RunContext
 from shardwright.model.plan import Failover, Reset
 from shardwright.model.report import Severity
 from shardwright.model.server_modules import Module
+from shardwright.model.slots import SlotSet
 from shardwright.model.wire import ReplyError, Silence
+from shardwright.modes.cluster.control.migration.redis_atomic_tasks import Task
 from shardwright.modes.cluster.control.observation.observe import read_state
 from shardwright.modes.cluster.control.proof import verify_only
 from shardwright.modes.cluster.control.run import form_and_verify
@@ -338,3 +340,10 @@ def test_a_move_by_key_to_a_shard_without_the_index_ends_with_a_failed_proof(ser
     (error,) = errors(run(servers, SHIFTED, "loses-indexes").report)
     assert servers.sent("CLUSTER", "MIGRATION", "IMPORT") == []
     assert (error.code, error.subject) == ("indexes-differ", str(TARGET))
+
+
+def test_an_import_outlasts_the_seconds_in_which_the_module_of_its_source_refuses_it():
+    task = Task("id", True, SlotSet.of(0), "failed", "Error reply from the source: -ERR Trim is disabled by module", 5)
+    assert task.why_stuck(5.0) == ""
+    assert "it failed 6 times" in task.why_stuck(31.0)
+    assert "it failed 6 times" in replace(task, error="connection refused").why_stuck(5.0)

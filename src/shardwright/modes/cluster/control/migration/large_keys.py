@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 
+from shardwright.engines.known_modules import SEARCH
 from shardwright.engines.product import Capability
 from shardwright.members.replication.control.distance import far_servers
 from shardwright.members.replication.control.large_keys import (
@@ -28,6 +29,7 @@ from shardwright.modes.cluster.rates import BY_KEY, ELEMENTS_BY_KEY
 from shardwright.modes.cluster.server_features import can_import_slots, moves_atomically, supports
 from shardwright.modes.cluster.state import ClusterState
 from shardwright.modes.cluster.topology import Topology
+from shardwright.server.modules import loaded_module
 
 _LEAST_ELEMENT = 32
 """Bytes of memory that an element of a large hash or set takes at least."""
@@ -45,7 +47,10 @@ def large_keys(topology: Topology, state: ClusterState, context: RunContext) -> 
 
 def large_key_hazards(plan: Plan, topology: Topology, state: ClusterState, context: RunContext) -> Iterator[Hazard]:
     """A hazard for each source whose move by key may outlast MIGRATE's limit. It names no key: names may be private."""
-    leaving = leaving_slots(step for step in plan.steps if isinstance(step, MigrateSlots) and not step.atomic)
+    moves = [step for step in plan.steps if isinstance(step, MigrateSlots)]
+    # With search indexes, an atomic move goes on key by key.
+    searching = {move.node for move in moves if loaded_module(state.nodes[move.node].view.modules, SEARCH)}
+    leaving = leaving_slots(move for move in moves if not move.atomic or move.node in searching)
     limit = _move_limit(topology).bytes / BY_KEY.bytes
     harm = f"above {limit:.1f} s it can cause failovers, and leave the key on both"
     failures = _search([seat for seat in leaving if seat not in context.large_keys], limit, state, context)
