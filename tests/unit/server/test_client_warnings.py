@@ -21,6 +21,7 @@ CHANNELS = [b"bar", b"{bar}x", b"foo"]
 """`bar` is in slot 5061, and `foo` in 12182."""
 REFUSED = ReplyError("ERR unknown command")
 SCRIPTS = {"cmdstat_evalsha": "calls=310,usec=900,usec_per_call=2.90,rejected_calls=4,failed_calls=0"}
+QUERIES = {"cmdstat_FT.SEARCH": "calls=40", "cmdstat_ts.mget": "calls=5", "cmdstat_ts.add": "calls=900"}
 PHP = {"cmdstat_readonly": "calls=504", "cmdstat_select": "calls=4"}
 
 
@@ -83,6 +84,7 @@ def using(library, version=""):
         (Servers(**SCRIPTS), [restart(PRIMARY)], "EVALSHA", "310 calls"),
         (Servers(clients=[line(library="ioredis")], imported=True, **SCRIPTS), [MOVE], "EVALSHA", "310 calls"),
         (Servers(cmdstat_evalsha_ro="calls=1"), [HAND_OVER], "EVALSHA", "1 call "),
+        (Servers(OTHER, **QUERIES), [MOVE], "queries of modules", "45 calls on h3:1"),
         (Servers(channels=CHANNELS), [MOVE], "SSUBSCRIBE", "of 2 sharded channels"),
         (Servers(REPLICA, channels=CHANNELS), [MOVE], "SSUBSCRIBE", "of 2 sharded channels"),
         (Servers(channels=CHANNELS), [HAND_OVER], "SSUBSCRIBE", "of 3 sharded channels"),
@@ -116,6 +118,7 @@ def test_a_kind_of_client_gets_one_warning_with_its_number(servers, steps, kind,
     [
         (Servers(), [MOVE, HAND_OVER, restart(PRIMARY), restart(REPLICA)]),
         (Servers(**SCRIPTS), [restart(REPLICA)]),
+        (Servers(**QUERIES), [HAND_OVER, restart(PRIMARY)]),
         (Servers(REPLICA, **PHP), [HAND_OVER, restart(PRIMARY)]),
         (Servers(REPLICA, cmdstat_readonly="calls=9", cmdstat_select="calls=9"), [restart(REPLICA)]),
         (Servers(REPLICA, cmdstat_readonly="calls=9,failed_calls=9"), [restart(REPLICA)]),

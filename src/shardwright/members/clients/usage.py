@@ -39,6 +39,7 @@ _ADMINISTRATION = frozenset(
 """The last commands of connections that look after the server. A name stands for its subcommands, too."""
 _DISCOVERY = frozenset({"cluster|slots", "cluster|shards"})
 """Only libraries send these."""
+_QUERIES = frozenset({"ft.search", "ft.aggregate", "ft.hybrid", "ts.mget", "ts.mrange", "ts.mrevrange"})
 
 
 @dataclass(frozen=True, slots=True)
@@ -73,6 +74,7 @@ class Usage:
         unlisted: its connections, if they were not listed. Some may be no clients.
         readonly_calls: how often clients have sent READONLY since its start, if it is a replica. That also shows readers
             which connect for each call. shardwright sends a SELECT with each of its own, so those are taken off.
+        query_calls: how often the queries of modules that ask all shards have run since its start.
     """
 
     is_primary: bool = True
@@ -84,6 +86,7 @@ class Usage:
     readers: int = 0
     unlisted: int = 0
     readonly_calls: int = 0
+    query_calls: int = 0
 
     @classmethod
     def of(cls, info: Mapping[str, str]) -> Usage:
@@ -95,6 +98,7 @@ class Usage:
             is_primary=is_primary,
             readonly_calls=0 if is_primary else max(0, readonly.run - readonly.failed - select.run),
             script_calls=sum(calls[name].run for name in ("evalsha", "evalsha_ro") if name in calls),
+            query_calls=sum(one.run for name, one in calls.items() if name.lower() in _QUERIES),
             has_subscribers=bool(_number(info, "pubsub_channels") or _number(info, "pubsub_patterns")),
             shard_channels=_number(info, "pubsubshard_channels"),
             unlisted=max(0, _number(info, "connected_clients") - OWN_CONNECTIONS),

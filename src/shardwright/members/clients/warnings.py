@@ -28,6 +28,7 @@ def client_warnings(disruption: Disruption, usages: Mapping[Seat, Usage], *, sha
     """
     return [
         *_scripts(disruption, usages),
+        *_queries(disruption, usages),
         *_sharded_subscribers(disruption, usages),
         *_replica_readers(disruption, usages),
         *_idle_clients(disruption, usages),
@@ -72,6 +73,18 @@ def _scripts(disruption: Disruption, usages: Mapping[Seat, Usage]) -> Iterator[F
         "after the run"
     )
     yield _warning("EVALSHA", message, hint)
+
+
+def _queries(disruption: Disruption, usages: Mapping[Seat, Usage]) -> Iterator[Finding]:
+    # Such a query asks all shards, so it does not matter which server has got it.
+    calls = {seat: usage.query_calls for seat, usage in usages.items() if usage.query_calls}
+    if not calls or not disruption.sources:
+        return
+    message = (
+        f"clients query search indexes or many time series: {count(sum(calls.values()), 'call')} on {_servers(calls)}. "
+        "While slots move, such a query can fail, or miss the keys of these slots without an error"
+    )
+    yield _warning("queries of modules", message, "deploy at a quiet time, and let clients repeat a query that fails")
 
 
 def _sharded_subscribers(disruption: Disruption, usages: Mapping[Seat, Usage]) -> Iterator[Finding]:
