@@ -72,9 +72,10 @@ def writes_paused(primaries: Collection[Seat], context: PauseContext) -> Iterato
         ApplyError: ``step-refused``, ``wait-timed-out``.
     """
     transport = context.transport
+    last_writes: dict[Seat, int] = {}
 
     def lag() -> str:
-        behind = _behind(primaries, transport)
+        behind = _behind(primaries, last_writes, transport)
         if behind:
             _pause(primaries, transport)  # the wait may be longer than one pause
         return behind
@@ -180,12 +181,15 @@ def await_loaded(seats: Iterable[Seat], context: WaitContext) -> None:
     _wait("load data", STALL_LIMIT, loading, context, ServerWork(context.transport, questions))
 
 
-def _behind(primaries: Iterable[Seat], transport: Transport) -> str:
+def _behind(primaries: Iterable[Seat], last_writes: dict[Seat, int], transport: Transport) -> str:
+    """Notes each primary's first offset in `last_writes`: pings move the offset on, although writes are paused."""
     copies, silences = read_copies(primaries, transport)
+    for seat, copy in copies.items():
+        last_writes.setdefault(seat, copy.offset)
     for seat, silence in silences.items():
         return f"{seat}: {silence.detail}"
     for seat, copy in copies.items():
-        lag = copy.offset - min(copy.acknowledged, default=copy.offset)
+        lag = last_writes[seat] - min(copy.acknowledged, default=copy.offset)
         if lag > 0:
             return f"a replica is {lag:,} bytes behind {seat}"
     return ""
