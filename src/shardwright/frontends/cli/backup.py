@@ -197,9 +197,9 @@ def check(
     from shardwright.model.wording import count
     from shardwright.spec.local_files.vaulted_files import plain_file, without_vault
 
-    folder, decrypt = _reachable(folder, environment), without_vault
-    if identity is not None and is_for_ansible(environment):
-        decrypt = load_environment(environment, passwords=False).decrypt
+    folder = _reachable(folder, environment)
+    may_be_in_vault = identity is not None and is_for_ansible(environment)
+    decrypt = load_environment(environment, passwords=False).decrypt if may_be_in_vault else without_vault
     with (
         plain_file(identity, decrypt) as key,
         _progress() as progress,

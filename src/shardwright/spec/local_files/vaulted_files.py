@@ -14,8 +14,9 @@ Decrypt = Callable[[bytes], bytes | None]
 """Returns the plain content of a file of ansible-vault; None if no password of the run opens it."""
 
 
-def without_vault(_: bytes) -> None:
+def without_vault(_: bytes) -> bytes | None:
     """The `Decrypt` of a run that Ansible has no part in."""
+    return None
 
 
 @contextmanager
