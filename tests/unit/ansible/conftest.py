@@ -46,6 +46,9 @@ class SmallPlay:
     def variable(self, host, name):
         return self.variables[host].get(name)
 
+    def decrypt(self, content):
+        return None
+
     def environment_of(self, host):
         return self.environment
 
