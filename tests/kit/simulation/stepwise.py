@@ -53,6 +53,7 @@ class Stepwise:
             self.cluster, self._transport, product="valkey", version=self.cluster[0].version, settings=wanted
         )
         self._old: dict[Seat, int] = {}
+        self._last_state: ClusterState | None = None
         self.max_unavailable = 1
         self._settings = settings
         self._made: list[tuple[str, tuple[Any, ...]]] = []
@@ -118,7 +119,8 @@ class Stepwise:
         return fitted, self._aged(state)
 
     def _aged(self, state: ClusterState) -> ClusterState:
-        return replace(state, outdated=dict.fromkeys(self.old, ("it is old",)))
+        self._last_state = replace(state, outdated=dict.fromkeys(self.old, ("it is old",)))
+        return self._last_state
 
     def run(self, steps: Iterable[Step]) -> None:
         """Carry out the steps of one phase in this order, with all restarts at once. Then wait for its end."""
@@ -169,7 +171,12 @@ class Stepwise:
         if isinstance(step, Failover):
             assert not {step.node, step.primary} <= self.old, "handed over to a server that is still to be restarted"
         context = RunContext(self._transport, self.cluster.clock)
-        state = ClusterState({}, {}, (), (), (), (), (), agreed=True)
+        # A move asks the state that it was planned on for the modules of its source.
+        state = (
+            self._last_state
+            if isinstance(step, MigrateSlots)
+            else ClusterState({}, {}, (), (), (), (), (), agreed=True)
+        )
         sending = PhaseSender(Phase("one step", (step,), Until.WHOLE, 0), state, context)
         refused = sending.send()
         if refused and (refused[0].lost or may_retry(refused[0])):  # a real run also retries these
