@@ -50,7 +50,8 @@ def index_hazards(steps: Iterable[Step], state: ClusterState, transport: Transpo
         ObservationError: ``command-unanswered``.
     """
     moves = [step for step in steps if isinstance(step, MigrateSlots)]
-    sources = {move.node: state.nodes[move.node].view for move in moves}
+    giving = {move.node for move in moves}
+    sources = {seat: view for seat, view in state.views.items() if seat in giving}
     if key := find_key(_having(OLD_SEARCH, sources), {OLD_INDEX}, transport, only=True):
         text = (
             f"no slot is moved: {key.seat} has the index {key_text(key.name)} of RediSearch 1, which a move would tear"
