@@ -63,6 +63,7 @@ from shardwright.spec.checks.kubernetes import service_domain
 from shardwright.spec.checks.security import UNREAD
 from shardwright.spec.local_files.file_access import may_exist
 from shardwright.spec.local_files.regular_files import VAULT_HEADER, encoding_of, read_regular, vault_content
+from shardwright.spec.local_files.vaulted_files import VAULT_HINT
 from shardwright.spec.model import ClusterSpec, HostSpec, KubernetesSpec
 from shardwright.spec.model.tls import CLIENT, AuthClients, Tls, is_variable
 from shardwright.whole_files import write_whole
@@ -252,8 +253,7 @@ def _vault_problem(path: str, field: str) -> Problem:
     found = f"{_label(path)} is encrypted with ansible-vault, and this run can't decrypt it"
     if is_variable(path):
         return Problem("tls-file", field, found, "PEM text", "tag the variable's value as  !vault")
-    hint = "use an Ansible role, or a command, with the vault's password. See:  shardwright explain ansible-commands"
-    return Problem("tls-file", field, found, "a PEM file that can be read", hint)
+    return Problem("tls-file", field, found, "a PEM file that can be read", VAULT_HINT)
 
 
 def _own_text(tls: Tls, path: Path) -> str:

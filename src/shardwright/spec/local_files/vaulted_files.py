@@ -10,6 +10,7 @@ from pathlib import Path
 from shardwright.errors import OptionError
 from shardwright.spec.local_files.regular_files import vault_content
 
+VAULT_HINT = "use an Ansible role, or a command, with the vault's password. See:  shardwright explain ansible-commands"
 Decrypt = Callable[[bytes], bytes | None]
 """Returns the plain content of a file of ansible-vault; None if no password of the run opens it."""
 
@@ -31,10 +32,7 @@ def plain_file(path: Path | None, decrypt: Decrypt) -> Iterator[Path | None]:
         return
     if (plain := decrypt(content)) is None:
         text = f"{path} is encrypted with ansible-vault, and this run can't decrypt it"
-        hint = (
-            "use an Ansible role, or a command, with the vault's password. See:  shardwright explain ansible-commands"
-        )
-        raise OptionError("option-refused", text, hint=hint)
+        raise OptionError("option-refused", text, hint=VAULT_HINT)
     if not hasattr(os, "memfd_create"):
         text = f"{path} is encrypted with ansible-vault, and only Linux lets a program read it from memory"
         raise OptionError("option-refused", text, hint="run this on Linux, or name a decrypted copy")
