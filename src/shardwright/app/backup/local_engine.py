@@ -16,13 +16,16 @@ from dataclasses import replace
 from pathlib import Path
 
 from shardwright.adapters.scratch import ScratchDirectory
+from shardwright.adapters.user_cache import cache_folder
 from shardwright.app.session import Session
 from shardwright.engines import Version
 from shardwright.errors import ApplyError
 from shardwright.model.option_words import CHART_MOUNT
 from shardwright.model.progress import reporting
 from shardwright.model.server_modules import Module
-from shardwright.platforms.hosts.bundle.lookup import default_bundle, facts_of
+from shardwright.platforms.hosts.bundle.archive import verify_bundle
+from shardwright.platforms.hosts.bundle.facts import BundleFacts
+from shardwright.platforms.hosts.bundle.lookup import default_facts
 from shardwright.spec.model import ClusterSpec
 
 SECONDS = 120.0
@@ -47,21 +50,42 @@ def local_engine(server: Path | None = None) -> Iterator[Path]:
     if platform.system() != "Linux":
         text = f"the bundled engine runs only on Linux; this machine is {platform.system()}"
         raise ApplyError("local-engine-failed", text, hint=_OWN_SERVER)
-    facts = facts_of(default_bundle())
+    facts = default_facts()
+    if (kept := _kept_engine(facts)) is not None:
+        yield kept
+        return
     with ScratchDirectory() as directory:
-        target = directory / "engine"
-        words = ["sh", "-s", facts.archive, facts.sha256, str(target), str(target.with_name("current"))]
-        done = subprocess.run(
-            words, input=facts.install_script, capture_output=True, text=True, timeout=SECONDS, check=False
-        )
-        if done.returncode:
-            text = f"the bundled engine does not run on this machine: {done.stderr.strip()}"
-            raise ApplyError("local-engine-failed", text, hint=_OWN_SERVER)
-        yield target / facts.server
+        yield _install(facts, directory)
+
+
+def _kept_engine(facts: BundleFacts) -> Path | None:
+    """The bundled server in the user's cache; None if there is none, or if programs can't be written or run there."""
+    folder = cache_folder("engines", facts.sha256[:32])
+    if folder is None:
+        return None
+    try:
+        return _install(facts, folder)
+    except ApplyError:
+        return None
+
+
+def _install(facts: BundleFacts, directory: Path) -> Path:
+    """Return the server in `directory`. As on a host, it is unpacked unless all its files still have their hashes."""
+    target = directory / "engine"
+    if not target.exists():
+        verify_bundle(Path(facts.archive))
+    words = ["sh", "-s", facts.archive, facts.sha256, str(target), str(directory / "current")]
+    done = subprocess.run(
+        words, input=facts.install_script, capture_output=True, text=True, timeout=SECONDS, check=False
+    )
+    if done.returncode:
+        text = f"the bundled engine does not run on this machine: {done.stderr.strip()}"
+        raise ApplyError("local-engine-failed", text, hint=_OWN_SERVER)
+    return target / facts.server
 
 
 class LocalEngine:
-    """`local_engine` for several threads. The first one that asks unpacks it, and `held` removes it."""
+    """`local_engine` for several threads. The first one that asks gets it, and it lasts until `held` closes."""
 
     def __init__(self, server: Path | None, held: ExitStack) -> None:
         self._server, self._held = server, held
@@ -78,7 +102,7 @@ class LocalEngine:
 
 
 def keep_local_engine(session: Session) -> Path:
-    """Like `local_engine`, but until the session's stages end. The request then names it, so it is unpacked only once."""
+    """Like `local_engine`, but until the session's stages end. The request then names it, so it is checked only once."""
     program = session.resources.enter_context(local_engine(session.request.server or image_engine(session)))
     session.request = replace(session.request, server=program)
     return program

@@ -41,8 +41,7 @@ def facts_for(choice: EngineChoice) -> BundleFacts:
         SpecError: the bundle is damaged, or its version is not in the wanted range (``bundle-version``).
         ApplyError: there is no default bundle (``bundle-not-included``).
     """
-    path = Path(choice.bundle) if choice.bundle else default_bundle()
-    facts = _facts(path, verify_bundle(path) if choice.bundle else read_manifest(path))
+    facts = facts_of(Path(choice.bundle)) if choice.bundle else default_facts()
     wanted = VersionRange.parse(choice.version)
     if not wanted.contains(Version.parse(facts.version)):
         build = f"shardwright bundle build --version {shlex.quote(choice.version)}"
@@ -53,6 +52,12 @@ def facts_for(choice: EngineChoice) -> BundleFacts:
         )
         raise SpecError([problem])
     return facts
+
+
+def default_facts() -> BundleFacts:
+    """Like `facts_of`, for `default_bundle`. Reads only its manifest: the installation compares every file with that."""
+    path = default_bundle()
+    return _facts(path, read_manifest(path))
 
 
 def facts_of(path: Path) -> BundleFacts:
