@@ -10,7 +10,7 @@ import socket
 from collections.abc import Callable, Sequence
 
 from shardwright.adapters.logged_in_socket import packed
-from shardwright.model.wire import Command
+from shardwright.model.wire import Command, ReplyError
 
 CHUNK = 1 << 18
 MARK = 40
@@ -18,51 +18,67 @@ MARK = 40
 SILENCE_SECONDS = 60.0
 """Timeout of one read. While a server makes a snapshot, it sends an empty line or data every second."""
 LONGEST_LINE = 1000
+MOST_WORDS = 100
 
 
 class SnapshotRefused(Exception):
     """The server sends no snapshot; the text says why."""
 
 
-def receive_snapshot(stream: socket.socket, commands: Sequence[Command], take: Callable[[bytes], object]) -> None:
-    """Make a server send a snapshot, and pass it on piece by piece.
+class SnapshotStream:
+    """One connection that ends with a snapshot. All its commands reach the same process of the server.
+
+    Methods raise `OSError` if it is broken, or silent for a minute; and `SnapshotRefused` if it ends too early.
 
     Args:
         stream: connected to the server, and logged in.
-        commands: see `server.commands.send_snapshot`.
-        take: called with each piece, in order. While the server prepares the snapshot, it gets an empty one each second.
-
-    Raises:
-        SnapshotRefused: the server refuses, or the stream ended too early.
-        OSError: the connection is broken, or silent for a minute.
+        take: called with each piece of the snapshot, in order. While the server prepares it, it gets an empty one each
+            second.
     """
-    stream.settimeout(SILENCE_SECONDS)
-    rest = b""
-    line = b""
-    for command in commands:
-        stream.sendall(packed(command))
-        line, rest = _line(stream, rest, take)
-    kind, _, word = line.partition(b":")
-    if kind == b"$EOF" and len(word) == MARK:
-        _until_mark(stream, rest, word, take)
-    elif line[:1] == b"$" and line[1:].isdigit():
-        _counted(stream, rest, int(line[1:]), take)
-    else:
-        raise SnapshotRefused(f"no snapshot, but {line[:LONGEST_LINE]!r}")
 
+    def __init__(self, stream: socket.socket, take: Callable[[bytes], object]) -> None:
+        self._stream, self._take, self._unread = stream, take, b""
+        stream.settimeout(SILENCE_SECONDS)
 
-def _line(stream: socket.socket, data: bytes, take: Callable[[bytes], object]) -> tuple[bytes, bytes]:
-    """Return the next line that is not empty, and the data after it."""
-    data = data.lstrip(b"\r\n")
-    while b"\r\n" not in data:
-        if len(data) > LONGEST_LINE:
-            raise SnapshotRefused("an answer without end")
-        data = (data + _received(stream)).lstrip(b"\r\n")
-        take(b"")
-    line, _, rest = data.partition(b"\r\n")
-    if line.startswith(b"-"):
-        raise SnapshotRefused(line[1:].decode("utf-8", "replace"))
-    return line, rest
+    def ask(self, command: Command) -> list[bytes] | ReplyError:
+        """Send a command that is answered by one line, or by a list of words. Return that line, or these words."""
+        self._stream.sendall(packed(command))
+        line = self._line()
+        if line.startswith(b"-"):
+            return ReplyError(line[1:].decode("utf-8", "replace"))
+        if line[:1] != b"*" or not line[1:].isdigit():
+            return [line]
+        lines = [self._line() for _ in range(2 * min(int(line[1:]), MOST_WORDS))]
+        return lines[1::2]  # each word follows its length
+
+    def receive(self, commands: Sequence[Command]) -> None:
+        """Send commands in one write, and pass on the snapshot that is their only answer.
+
+        Raises:
+            SnapshotRefused: the server refuses.
+        """
+        self._stream.sendall(packed(*commands))
+        line = self._line()
+        kind, _, word = line.partition(b":")
+        if line.startswith(b"-"):
+            raise SnapshotRefused(line[1:].decode("utf-8", "replace"))
+        if kind == b"$EOF" and len(word) == MARK:
+            _until_mark(self._stream, self._unread, word, self._take)
+        elif line[:1] == b"$" and line[1:].isdigit():
+            _counted(self._stream, self._unread, int(line[1:]), self._take)
+        else:
+            raise SnapshotRefused(f"no snapshot, but {line[:LONGEST_LINE]!r}")
+
+    def _line(self) -> bytes:
+        """Return the next line that is not empty."""
+        data = self._unread.lstrip(b"\r\n")
+        while b"\r\n" not in data:
+            if len(data) > LONGEST_LINE:
+                raise SnapshotRefused("an answer without end")
+            data = (data + _received(self._stream)).lstrip(b"\r\n")
+            self._take(b"")
+        line, _, self._unread = data.partition(b"\r\n")
+        return line
 
 
 def _received(stream: socket.socket) -> bytes:

@@ -7,7 +7,7 @@ test checks that. They do not know who sends these commands, or why.
 from __future__ import annotations
 
 import hashlib
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from typing import Literal
 
 from shardwright.model.secret import Secret
@@ -37,6 +37,9 @@ REWRITE_CONFIGURATION: Command = ("CONFIG", "REWRITE")
 SAVE_USERS: Command = ("ACL", "SAVE")
 """Fails without an `aclfile`. With one, `REWRITE_CONFIGURATION` saves no users."""
 START_REPLICATION = "PSYNC"
+SEND_SNAPSHOT: Command = ("SYNC",)
+SEND_REPLIES: Command = ("CLIENT", "REPLY", "ON")
+"""Changes nothing on a new connection. It shows whether the user may skip replies."""
 WHOLE_DATABASES = ("FLUSHALL", "FLUSHDB", "SWAPDB")
 """The commands that change all keys of a database without naming them."""
 
@@ -55,8 +58,8 @@ def load_certificate(files: Reply) -> Command:
     return ("CONFIG", "SET", *(word for word in files if isinstance(word, bytes)))
 
 
-def send_snapshot(product: str, version: str, *, from_disk: bool) -> tuple[Command, ...]:
-    """Make a server send a snapshot over this connection, and nothing after it. Await each answer before the next command.
+def snapshot_options(product: str, version: str, *, from_disk: bool) -> tuple[Command, ...]:
+    """Make `SEND_SNAPSHOT` send a snapshot over this connection, and nothing after it. Await each answer before that.
 
     Args:
         product: that of the server.
@@ -69,7 +72,18 @@ def send_snapshot(product: str, version: str, *, from_disk: bool) -> tuple[Comma
         options.append(("capa", "eof"))
     if product == "valkey" and not version.startswith("7."):
         options.append(("version", version))
-    return (*(("REPLCONF", *option) for option in options), ("SYNC",))
+    return tuple(("REPLCONF", *option) for option in options)
+
+
+def send_snapshot_with(setting: str, value: str, usual: str) -> tuple[Command, ...]:
+    """`SEND_SNAPSHOT`, with another value of a setting for that command only. Only the snapshot is answered.
+
+    Send these commands in one write. The server then runs them in a row, so it restores the setting even if the sender
+    is killed. A transaction can't contain SYNC. The other replies are skipped, because a server refuses SYNC while a
+    reply is pending, and afterwards drops a replica that causes one.
+    """
+    skip_reply: Command = ("CLIENT", "REPLY", "SKIP")
+    return skip_reply, config_set(setting, value), SEND_SNAPSHOT, skip_reply, config_set(setting, usual)
 
 
 def load_function(code: bytes, *, replace: bool = False) -> Command:
@@ -116,6 +130,17 @@ def packed_restores(rows: Iterable[tuple[bytes, bytes, bytes]], *, replace: bool
     form = b"$7\r\nRESTORE\r\n" + b"$%d\r\n%b\r\n" * 3 + b"$6\r\nABSTTL\r\n"
     form = b"*6\r\n" + form + b"$7\r\nREPLACE\r\n" if replace else b"*5\r\n" + form
     return [form % (len(key), key, len(expires), expires, len(value), value) for key, expires, value in rows]
+
+
+def restore_in_pieces(
+    key: bytes, expires: bytes, length: int, pieces: Iterable[bytes], *, replace: bool
+) -> Iterator[bytes]:
+    """Like `packed_restores`, for one key whose value of `length` bytes comes in pieces."""
+    (command,) = packed_restores([(key, expires, b"")], replace=replace)
+    before, _, after = command.rpartition(b"$0\r\n")
+    yield b"%b$%d\r\n" % (before, length)
+    yield from pieces
+    yield after
 
 
 def restore_key(key: bytes, expires: bytes, value: bytes) -> Command:

@@ -112,6 +112,23 @@ def test_all_servers_wait_for_their_snapshots_at_once_and_none_is_loaded(
     assert ("backed up 300 keys" in done.stdout, "checked without loading" in done.stdout) == (True, True)
 
 
+def test_no_server_waits_its_usual_delay(site: Site, tmp_path: Path) -> None:
+    def waits() -> int:
+        logs = [(server.directory / "server.log").read_text() for server in site.made.servers]
+        return "".join(logs).count("Delay next BGSAVE")
+
+    earlier_waits = waits()
+    site.delay_snapshots(5)
+    try:
+        folder = backed_up(site, tmp_path)
+        settings = [client(port, PASSWORD).config_get("repl-diskless-sync-delay") for port in site.made.ports]
+    finally:
+        site.delay_snapshots(0)
+    assert sum(shard["counts"]["keys"] for shard in shards_of(folder)) == len(KEYS)
+    assert waits() == earlier_waits
+    assert settings == [{"repl-diskless-sync-delay": "5"}] * 6
+
+
 def test_on_a_host_without_memory_to_spare_servers_take_turns_also_with_other_saves(
     site: Site, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:

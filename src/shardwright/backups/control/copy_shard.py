@@ -13,7 +13,7 @@ from functools import partial
 from pathlib import Path
 
 from shardwright.adapters import run_metadata
-from shardwright.adapters.snapshot_stream import SnapshotRefused, receive_snapshot
+from shardwright.adapters.snapshot_stream import SnapshotRefused, SnapshotStream
 from shardwright.adapters.stoppable_clock import Stopped
 from shardwright.backups.control.ask_servers import ask_info, read_functions, read_loads
 from shardwright.backups.control.backup_directory import create_file, writing
@@ -22,6 +22,7 @@ from shardwright.backups.control.newer_snapshot import Engine, ReceivedSnapshot
 from shardwright.backups.control.quota import Quota
 from shardwright.backups.control.set_writer import SetWriter
 from shardwright.backups.control.snapshot_check import checking
+from shardwright.backups.control.snapshot_request import request_snapshot
 from shardwright.backups.control.snapshot_trial import read_engine
 from shardwright.errors import ApplyError, ShardwrightError
 from shardwright.members.replication.control.bandwidth import BandwidthLimit
@@ -32,9 +33,8 @@ from shardwright.model.progress import Moment, PhaseProgress, ProgressEvent, rep
 from shardwright.model.seat import Seat
 from shardwright.model.shard_state import ShardState
 from shardwright.model.wording import count, size
-from shardwright.server.commands import send_snapshot
 from shardwright.server.load import ServerLoad
-from shardwright.server.replies import number, product_of
+from shardwright.server.replies import number
 from shardwright.waiting import Wait
 
 NOT_SENT = "snapshot-not-sent"
@@ -135,8 +135,7 @@ class ShardCopier:
         wait.until(obstacle, lambda why: _not_sent(step, f"after {TURN_SECONDS:.0f} s, {why}"))
 
     def _receive(self, step: CopyShard, file: Path, phase: str) -> None:
-        clock, limit = self.context.clock, self.bandwidth
-        commands = send_snapshot(*product_of(ask_info(self.context.transport, step.node)), from_disk=limit.limited)
+        clock, transport, limit = self.context.clock, self.context.transport, self.bandwidth
         progress = spaced(self.context.progress, clock.now, WATCH_SECONDS * self.turns.most)
         last_break = last_look = clock.now()
         with writing(file), create_file(file) as sink:
@@ -159,7 +158,7 @@ class ShardCopier:
             try:
                 with closing(self.connect(step.node)) as stream:
                     clock.sleep(0)  # no fork for a run that was stopped
-                    receive_snapshot(stream, commands, take)
+                    request_snapshot(SnapshotStream(stream, take), step.node, transport, from_disk=limit.limited)
             except (OSError, SnapshotRefused) as error:
                 raise _not_sent(step, str(error)) from error
 

@@ -62,8 +62,8 @@ def _encoded(reply: object) -> bytes:
             return f"-{reply.message}\r\n".encode()
         case int():
             return b":%d\r\n" % reply
-        case []:
-            return b"*0\r\n"
+        case list():
+            return b"*%d\r\n" % len(reply) + b"".join(b"$%d\r\n%b\r\n" % (len(word), word) for word in reply)
         case b"OK" | b"PONG":
             return b"+%b\r\n" % reply
     return b"$%d\r\n%b" % (len(reply), reply)  # a snapshot
