@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import socket
 import time
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterable, Sequence
 
 from shardwright.adapters.bounded_stream import BoundedStream, TooMuch
 
@@ -31,11 +31,19 @@ class CommandStream:
 
     def send(self, commands: Sequence[bytes]) -> None:
         """Send commands, each encoded in the Redis protocol. Does not wait for their replies."""
-        data = b"".join(commands)
+        self._write(b"".join(commands))
+        self._due += len(commands)
+
+    def send_pieces(self, pieces: Iterable[bytes]) -> None:
+        """Like `send`, for one command that is too large to hold."""
+        for piece in pieces:
+            self._write(piece)
+        self._due += 1
+
+    def _write(self, data: bytes) -> None:
         self._stream = self._stream or BoundedStream(self._connect(), 0, 0)
         self._stream.begin(time.monotonic() + SECONDS + len(data) / SLOWEST, MOST_BYTES)
         self._stream.sendall(data)
-        self._due += len(commands)
 
     def replies(self) -> list[bytes]:
         """Wait for all replies that are due, and return their lines, such as ``+OK``."""

@@ -9,6 +9,8 @@ from __future__ import annotations
 from shardwright.backups.crc64 import crc64
 from shardwright.engines.snapshot_formats import SHARED_FORMAT, VALKEY_FORMAT
 
+FOOTER = 10
+"""Bytes of format and checksum."""
 _LAST_COMMON_TYPE = 21
 _OLD_LABEL, _NEW_LABEL = (number.to_bytes(2, "little") for number in (VALKEY_FORMAT, SHARED_FORMAT))
 _CRC_CHANGE = crc64(_OLD_LABEL) ^ crc64(_NEW_LABEL)
@@ -16,7 +18,7 @@ _CRC_CHANGE = crc64(_OLD_LABEL) ^ crc64(_NEW_LABEL)
 
 def in_common_format(dump: bytes) -> bytes:
     """The same value, labelled as format 11 if it is a DUMP of Valkey 9 with a type of that format."""
-    if dump[-10:-8] != _OLD_LABEL or dump[0] > _LAST_COMMON_TYPE:
+    if dump[-FOOTER:-8] != _OLD_LABEL or dump[0] > _LAST_COMMON_TYPE:
         return dump
     crc = int.from_bytes(dump[-8:], "little") ^ _CRC_CHANGE
-    return dump[:-10] + _NEW_LABEL + crc.to_bytes(8, "little")
+    return dump[:-FOOTER] + _NEW_LABEL + crc.to_bytes(8, "little")

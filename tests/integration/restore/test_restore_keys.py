@@ -3,7 +3,9 @@
 from __future__ import annotations
 
 import json
+import random
 import shutil
+import tracemalloc
 from collections.abc import Iterator
 from pathlib import Path
 
@@ -68,6 +70,58 @@ def test_only_the_missing_keys_of_the_pattern_come_back(clients: redis.RedisClus
     assert names(clients) == before | USERS.keys() | {b"user:\xff"}
     assert dict(zip(USERS, clients.mget_nonatomic([*USERS]), strict=True)) == USERS | {b"user:2": b"newer"}
     assert (clients.hget(b"user:\xff", "name"), 0 < clients.ttl("user:1") <= 3_600) == (b"binary", True)
+
+
+def test_a_large_value_is_never_held_whole(formed: Site, clients: redis.RedisCluster) -> None:
+    value = random.Random(1).randbytes(24_000_000)
+    clients.set("large", value, pxat=4_000_000_000_000)
+    clients.set("large in memory", bytes(8_000_000))
+    backed_up(formed, Path("large"))
+    clients.flushall()
+    line = f"{RESTORE.replace('sets', 'large')} --keys 'large*'"
+    succeeds(f"{line} --dry")  # imports all modules
+    tracemalloc.start()
+    try:
+        succeeds(line)
+        _, peak = tracemalloc.get_traced_memory()
+    finally:
+        tracemalloc.stop()
+    assert clients.get("large") == value
+    assert clients.pexpiretime("large") == 4_000_000_000_000
+    assert clients.get("large in memory") == bytes(8_000_000)
+    assert peak < len(value)
+
+
+@pytest.mark.long
+def test_a_large_key_that_exists_is_replaced_only_with_the_consent(formed: Site, clients: redis.RedisCluster) -> None:
+    fields = {b"%d" % n: random.Random(n).randbytes(1_000) for n in range(6_000)}
+    clients.hset("large", mapping=fields)
+    clients.hpexpireat("large", 4_000_000_000_000, *fields)
+    backed_up(formed, Path("large"))
+    clients.set("large", "newer")
+    line = f"{RESTORE.replace('sets', 'large')} --keys large"
+    assert "1 of them existed already" in succeeds(line)
+    assert clients.get("large") == b"newer"
+    succeeds(f"{line} --start-over --allow overwrites-keys")
+    assert clients.hgetall("large") == fields
+    assert clients.hpexpiretime("large", "0") == [4_000_000_000_000]
+    assert names(clients) == USERS.keys() | OTHERS.keys() | {b"user:\xff", b"large"}
+
+
+@pytest.mark.parametrize("has_scripts", [True, False])
+def test_a_plan_asks_for_many_keys_at_once_if_it_may(formed: Site, clients: redis.RedisCluster, has_scripts) -> None:
+    clients.delete("user:1", "user:2")
+    for primary in formed.primaries():
+        primary.config_resetstat()
+        primary.execute_command("ACL", "SETUSER", "default", "+@all" if has_scripts else "-eval_ro")
+    try:
+        preview = succeeds(f"{RESTORE} --keys 'user:*' --start-over --dry")
+    finally:
+        for primary in formed.primaries():
+            primary.execute_command("ACL", "SETUSER", "default", "+@all")
+    assert "missing now: 2; existing, and to be kept: 29" in preview
+    scripts = [primary.info("commandstats")["cmdstat_eval_ro"]["calls"] for primary in formed.primaries()]
+    assert scripts == [int(has_scripts)] * 3
 
 
 def test_an_empty_backup_is_chosen_only_by_its_name(formed: Site, clients: redis.RedisCluster) -> None:

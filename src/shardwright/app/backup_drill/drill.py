@@ -40,7 +40,7 @@ from shardwright.backups.control.restore_proof import (
 )
 from shardwright.backups.control.set_reader import SetReader
 from shardwright.backups.control.snapshot_keys import Batch, read_batches
-from shardwright.backups.control.snapshot_server import SEAT, available_memory
+from shardwright.backups.control.snapshot_server import SEAT, SnapshotReader, available_memory
 from shardwright.backups.control.throw_away_cluster import ADDRESS, reserved_ports, throw_away_servers
 from shardwright.backups.restore_hazards import drill_hazards
 from shardwright.members.run_context import RunContext
@@ -55,7 +55,6 @@ from shardwright.model.shard_state import ShardState
 from shardwright.model.wording import count, duration
 from shardwright.modes.cluster.control.observation.databases import DatabaseTransport
 from shardwright.platforms.hosts.platform import HostsPlatform
-from shardwright.ports import Transport
 from shardwright.server.commands import FLUSH_ALL
 from shardwright.spec.load import loads
 
@@ -147,7 +146,7 @@ def _try_keys(
     session: Session,
     context: RunContext,
     snapshot: ShardSnapshot,
-    reader: Transport,
+    reader: SnapshotReader,
     shards: Sequence[ShardState],
     watch: ServerWatch,
 ) -> RestoredKeys:
@@ -169,7 +168,7 @@ def _portions(snapshot: ShardSnapshot, batches: Iterator[Batch]) -> Iterator[tup
 
     def place(batch: Batch) -> tuple[int, int]:
         nonlocal total
-        total += max(average * len(batch.rows), sum(len(value) for _, _, value in batch.rows))
+        total += max(average * len(batch.rows), batch.size)
         return batch.database, total // PORTION
 
     return ((database, portion) for (database, _), portion in groupby(batches, place))

@@ -21,8 +21,8 @@ from shardwright.backups.control.ask_servers import SECONDS, CommandUnanswered, 
 from shardwright.backups.control.primary_stream import PrimaryStream
 from shardwright.backups.control.restore_keys import KeyCopy, KeyWriter, RestoreFailed, StreamKeyWriter, failed
 from shardwright.backups.control.set_reader import SetReader
-from shardwright.backups.control.snapshot_keys import ALL_KEYS, read_batches, read_keys
-from shardwright.backups.control.snapshot_server import SLOWEST, available_memory, loaded_snapshot
+from shardwright.backups.control.snapshot_keys import ALL_KEYS, read_batches
+from shardwright.backups.control.snapshot_server import SLOWEST, SnapshotReader, available_memory, loaded_snapshot
 from shardwright.backups.control.snapshot_trial import engine_older
 from shardwright.backups.restore_hazards import Room, memory_hazards
 from shardwright.members.replication.control.bandwidth import BandwidthLimit
@@ -110,7 +110,7 @@ def key_writers(
 @contextmanager
 def loaded(
     session: Session, source: SetReader, snapshot: ShardSnapshot, program: Path, context: RunContext
-) -> Iterator[Transport]:
+) -> Iterator[SnapshotReader]:
     """Provide a throw-away server with a snapshot, and report the step."""
     modules = local_modules(session.environment.spec, program)
     with (
@@ -122,22 +122,28 @@ def loaded(
         yield reader
 
 
-def require_readable(reader: Transport, writer: KeyWriter, pattern: bytes = ALL_KEYS) -> None:
+def require_readable(reader: SnapshotReader, writer: KeyWriter, pattern: bytes = ALL_KEYS) -> None:
     """Raise ``restore-engine-older`` if the primary can't read the values of the throw-away server."""
-    _, rows = next(read_keys(reader, pattern=pattern), (0, []))
-    if not rows:
-        return
-    key = next(key for n in count() if slot_of(key := b"shardwright:trial:%d" % n) in writer.shard.slots)
-    try:
-        writer.ask([restore_key(key, b"1", min((value for _, _, value in rows), key=len))], 0)  # expired: not stored
-    except (CommandUnanswered, RestoreFailed) as error:
-        if reason_of(error.reply) is not RefusalReason.UNREADABLE_VALUE:
-            raise
-        raise engine_older(error.message) from error
+    with closing(read_batches(reader, pattern)) as batches:
+        batch = next(batches, None)
+        if batch is None:
+            return
+        key = next(key for n in count() if slot_of(key := b"shardwright:trial:%d" % n) in writer.shard.slots)
+        long_ago = b"1"  # the server reads the value, but does not store it
+        try:
+            if batch.large is not None:
+                writer.write_large(0, key, long_ago, batch.large)
+                writer.finish()
+            else:
+                writer.ask([restore_key(key, long_ago, min((value for _, _, value in batch.rows), key=len))], 0)
+        except (CommandUnanswered, RestoreFailed) as error:
+            if reason_of(error.reply) is not RefusalReason.UNREADABLE_VALUE:
+                raise
+            raise engine_older(error.message) from error
 
 
 def write_keys(
-    snapshot: ShardSnapshot, reader: Transport, writers: Sequence[KeyWriter], context: RunContext
+    snapshot: ShardSnapshot, reader: SnapshotReader, writers: Sequence[KeyWriter], context: RunContext
 ) -> RestoredKeys:
     """Copy all keys of a snapshot. For errors, see `KeyCopy`."""
     copy = key_copy(snapshot, context)

@@ -21,7 +21,7 @@ from shardwright.backups.control.ask_servers import ask
 from shardwright.backups.control.restore_keys import HiddenKeyWriter, failed
 from shardwright.backups.control.restore_proof import ServerWatch, differing_samples, missing_keys, require_none
 from shardwright.backups.control.set_reader import SetReader
-from shardwright.backups.control.snapshot_keys import read_keys
+from shardwright.backups.control.snapshot_keys import read_sizes
 from shardwright.backups.control.snapshot_server import loaded_snapshot
 from shardwright.errors import PlanError
 from shardwright.members.run_context import RunContext
@@ -148,6 +148,6 @@ def _shards_with_keys(session: Session, source: SetReader, slots: SlotSet) -> li
             program = keep_local_engine(session)
             modules = local_modules(session.environment.spec, program)
             with source.plain(snapshot.file) as file, loaded_snapshot(program, file, modules) as reader:
-                if any(slot_of(row[0]) in wanted for _, rows in read_keys(reader, values=False) for row in rows):
+                if any(slot_of(row[0]) in wanted for _, rows in read_sizes(reader) for row in rows):
                     found.append(snapshot.shard)
     return found

@@ -41,11 +41,16 @@ def ask(transport: Transport, seat: Seat, *commands: Command, database: int = 0)
     replies = [ReplyError(answer.detail)] if isinstance(answer, Silence) else answer
     for command, reply in zip(sent, replies, strict=False):
         if isinstance(reply, ReplyError):
-            hint = f"fix what the server reports, and run again. To see the servers: shardwright status {ENVIRONMENT}"
-            error = CommandUnanswered(UNANSWERED, f"{seat}, asked for {command[0]!s}: {reply.message}", hint=hint)
-            error.reply = reply.message
-            raise error
+            raise unanswered(seat, str(command[0]), reply.message)
     return replies[1:-1] if database else replies
+
+
+def unanswered(seat: Seat, command: str, reply: str) -> CommandUnanswered:
+    """Return the error for a server that has refused a command with `reply`, or was silent for that reason."""
+    hint = f"fix what the server reports, and run again. To see the servers: shardwright status {ENVIRONMENT}"
+    error = CommandUnanswered(UNANSWERED, f"{seat}, asked for {command}: {reply}", hint=hint)
+    error.reply = reply
+    return error
 
 
 def ask_info(transport: Transport, seat: Seat, *sections: str) -> dict[str, str]:

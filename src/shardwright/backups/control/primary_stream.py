@@ -6,7 +6,7 @@ restarted may have lost keys that it had confirmed.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass
 
@@ -38,17 +38,26 @@ class PrimaryStream:
 
     def send(self, database: int, commands: Sequence[bytes]) -> int:
         """Send encoded commands whose replies are single lines, and return their bytes. Read `replies` before the next."""
+        size = sum(map(len, commands))
+        self._prepare(database, size)
+        with self._connected():
+            self.stream.send(commands)
+        return size
+
+    def send_pieces(self, database: int, pieces: Iterable[bytes], size: int) -> None:
+        """Like `send`, for the pieces of one command of about `size` bytes."""
+        self._prepare(database, size)
+        with self._connected():
+            self.stream.send_pieces(pieces)
+
+    def _prepare(self, database: int, size: int) -> None:
         if self._ahead > AHEAD:
             self.await_replicas()
         if database != self.database:
             if (reply := self.ask(("SELECT", database))) != "+OK":
                 raise self.failed(f"{self.shard.primary} has no database {database}, and keys belong there: {reply}")
             self.database = database
-        with self._connected():
-            self.stream.send(commands)
-        size = sum(map(len, commands))
         self._ahead += size
-        return size
 
     def replies(self) -> list[bytes]:
         """Wait for the replies to the last `send`."""

@@ -8,6 +8,7 @@ from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass, field
 
 from shardwright.backups.control.ask_servers import ask
+from shardwright.backups.control.large_dump import LargeDump
 from shardwright.backups.control.primary_stream import PrimaryStream
 from shardwright.backups.control.restore_samples import LARGEST_SAMPLE, SAMPLES
 from shardwright.backups.control.snapshot_keys import NEVER, Batch, Row
@@ -18,7 +19,7 @@ from shardwright.model.shard_state import ShardState
 from shardwright.model.slots import slot_of
 from shardwright.model.wire import Command, Reply, ReplyError
 from shardwright.ports import Transport
-from shardwright.server.commands import as_owner_of, packed_restores, restore_key
+from shardwright.server.commands import as_owner_of, packed_restores, restore_in_pieces, restore_key
 from shardwright.server.error_replies import RefusalReason, reason_of
 from shardwright.server.replies import printable
 
@@ -60,6 +61,10 @@ class KeyWriter(ABC):
     def write(self, database: int, rows: Sequence[Row]) -> int:
         """Send keys, and return the number of bytes. For errors, see `KeyCopy.write`."""
 
+    @abstractmethod
+    def write_large(self, database: int, key: bytes, expires: bytes, dump: LargeDump) -> None:
+        """Send one key, and wait for the reply. Its value is no sample. For errors, see `KeyCopy.write`."""
+
     def finish(self) -> None:
         """Wait until the shard has all keys of a snapshot. For errors, see `KeyCopy.write`."""
         self._sampled.clear()
@@ -95,6 +100,10 @@ class HiddenKeyWriter(KeyWriter):
             self._sample(database, key, value)
         return sum(len(key) + len(value) for key, _, value in rows)
 
+    def write_large(self, database: int, key: bytes, expires: bytes, dump: LargeDump) -> None:
+        """See `KeyWriter.write_large`. The transaction that hides the key needs the whole value."""
+        self.write(database, [(key, expires, b"".join(dump.pieces()))])
+
 
 @dataclass(kw_only=True)
 class StreamKeyWriter(KeyWriter):
@@ -114,6 +123,14 @@ class StreamKeyWriter(KeyWriter):
         self._sent = rows
         return self.stream.send(database, packed_restores(rows, replace=self.replace))
 
+    def write_large(self, database: int, key: bytes, expires: bytes, dump: LargeDump) -> None:
+        """See `KeyWriter.write_large`."""
+        self._confirm()
+        pieces = restore_in_pieces(key, expires, dump.length, dump.pieces(), replace=self.replace)
+        self.stream.send_pieces(database, pieces, dump.length)
+        if (reply := self.stream.replies()[0]) != b"+OK":
+            self._note_refusal(key, reply)
+
     def finish(self) -> None:
         """Wait until the primary and its replicas have all keys. For errors, see `KeyCopy.write`."""
         self._confirm()
@@ -125,11 +142,15 @@ class StreamKeyWriter(KeyWriter):
         for (key, _, value), reply in zip(self._sent, self.stream.replies(), strict=False):
             if reply == b"+OK":
                 self._sample(self.stream.database, key, value)
-            elif reason_of(said := printable(reply[1:].decode("utf-8", "replace"))) is RefusalReason.KEY_EXISTS:
-                self.existing += 1
             else:
-                raise failed(f"{self.shard.primary} rejects the key {key[:100]!r}: {said}")
+                self._note_refusal(key, reply)
         self._sent = ()
+
+    def _note_refusal(self, key: bytes, reply: bytes) -> None:
+        text = printable(reply[1:].decode("utf-8", "replace"))
+        if reason_of(text) is not RefusalReason.KEY_EXISTS:
+            raise failed(f"{self.shard.primary} rejects the key {key[:100]!r}: {text}", text)
+        self.existing += 1
 
 
 @dataclass
@@ -199,7 +220,13 @@ class KeyCopy:
             writer.fading.update(end // MINUTE_MS for end in ends)
             rows = [row for row in rows if batch.fading.get(row[0]) != 0]
         self._written += len(rows)
-        return writer.write(batch.database, rows) if rows else 0
+        if not rows:
+            return 0
+        if batch.large is None:
+            return writer.write(batch.database, rows)
+        key, expires, _ = rows[0]
+        writer.write_large(batch.database, key, expires, batch.large)
+        return batch.large.length
 
 
 def failed(text: str, reply: str = "") -> RestoreFailed:

@@ -108,13 +108,25 @@ class SnapshotServer:
         raise refused(self._file, self._server.last_words() or "the server did not load it in time")
 
 
+class SnapshotReader(RespTransport):
+    """The transport to `SEAT`, which is `server`."""
+
+    def __init__(self, server: SnapshotServer) -> None:
+        super().__init__(server, connect=server.connect, most_bytes=MOST_BYTES)
+        self._server = server
+
+    def open_stream(self, timeout: float) -> socket.socket:
+        """Open another connection, for a reply that is too large to hold."""
+        return self._server.connect(SEAT, self.endpoint(SEAT), timeout)
+
+
 @contextmanager
 def loaded_snapshot(
     program: Path, file: Path, modules: Sequence[Module] = (), settings: Settings = _NONE
-) -> Iterator[Transport]:
+) -> Iterator[SnapshotReader]:
     """Provide the connection to `SEAT`, a throw-away server with the data of a snapshot. See `await_loaded`."""
     with SnapshotServer(program, file, modules, settings) as snapshot:
-        reader = RespTransport(snapshot, connect=snapshot.connect, most_bytes=MOST_BYTES)
+        reader = SnapshotReader(snapshot)
         try:
             snapshot.await_loaded(reader, RealClock())
             yield reader

@@ -143,8 +143,9 @@ class DataCommands:
             case (b"rows", _, _, _, separator, _, _, *names):
                 rows = [(key, b"0", b"d" if key in keys else b"x", self._dump(key)) for key in names or keys]
                 reply = [b"0", [], [separator.join(row) for row in rows]]
-            case (_, separator, _, _, pattern) if b"'DUMP'" in script:
-                rows = [(key, b"0", self._dump(key)) for key in keys if fnmatchcase(key, pattern)]
+            case (_, separator, _, most, pattern) if b"'DUMP'" in script:
+                names = [key for key in keys if fnmatchcase(key, pattern)]
+                rows = [(key, b"0", b"100" if most == b"0" else self._dump(key)) for key in names]
                 reply = [b"0", [], [separator.join(row) for row in rows]]
             case _:
                 assert b"'MEMORY'" in script, f"the fake lacks the script that gets {words}"
