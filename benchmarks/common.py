@@ -15,7 +15,7 @@ import subprocess
 import tempfile
 import threading
 import time
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import asdict, dataclass
 from pathlib import Path
 from typing import Any
@@ -46,7 +46,12 @@ class Ran:
 
 
 def run(
-    words: Sequence[str | Path], *, env: Mapping[str, str] | None = None, cwd: Path = ROOT, limit: float = 600
+    words: Sequence[str | Path],
+    *,
+    env: Mapping[str, str] | None = None,
+    cwd: Path = ROOT,
+    limit: float = 600,
+    started: Callable[[int], None] | None = None,
 ) -> Ran:
     """Run a command until it ends, and measure it.
 
@@ -55,6 +60,7 @@ def run(
         env: all environment variables; None for those of this process.
         cwd: the working directory.
         limit: time limit in seconds. After that, the command is killed.
+        started: gets the ID of the process.
 
     Raises:
         BenchmarkError: the command reached the time limit.
@@ -67,7 +73,13 @@ def run(
         late = threading.Timer(limit, process.kill)
         late.daemon = True  # after Ctrl-C, the process must not wait for it
         late.start()
-        _, status, used = os.wait4(process.pid, 0)
+        if started is not None:
+            started(process.pid)
+        try:
+            _, status, used = os.wait4(process.pid, 0)
+        except KeyboardInterrupt:
+            process.kill()  # it must not outlive its hosts and servers
+            raise
         wall = time.monotonic() - begun
         process.returncode = os.waitstatus_to_exitcode(status)
         late.cancel()

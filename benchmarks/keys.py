@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import redis
+from tests.kit.waiting import wait_for
 
 from shardwright.model.seat import Seat
 from shardwright.model.slots import slot_of
@@ -13,9 +14,9 @@ from shardwright.ports import Transport
 
 _MIXED = """#!lua flags=allow-cross-slot-keys
 for n = tonumber(ARGV[1]), tonumber(ARGV[2]) - 1 do
-    local key = 'key:' .. n
+    local key, salt = 'key:' .. n, n .. ARGV[3]
     if redis.pcall('EXISTS', key) == 0 then -- a cluster's node answers with an error for the keys of others
-        local a, b, c = redis.sha1hex('a' .. n), redis.sha1hex('b' .. n), redis.sha1hex('c' .. n):sub(21)
+        local a, b, c = redis.sha1hex('a' .. salt), redis.sha1hex('b' .. salt), redis.sha1hex('c' .. salt):sub(21)
         if n % 10 == 0 then redis.call('HSET', key, 'a', a, 'b', b, 'c', c) else redis.call('SET', key, a .. b .. c) end
         if n % 10 == 1 then redis.call('EXPIRE', key, 86400) end
     end
@@ -23,11 +24,21 @@ end
 """
 
 
-def fill_mixed(servers: list[redis.Redis], keys: int) -> None:
+def fill_mixed(servers: list[redis.Redis], keys: int, seed: str = "") -> None:
     """Write keys of 100 bytes to one server, or to all primaries. A tenth are hashes, and a tenth have a TTL."""
     for first in range(0, keys, 20_000):
         for server in servers:
-            server.eval(_MIXED, 0, first, min(keys, first + 20_000))
+            server.eval(_MIXED, 0, first, min(keys, first + 20_000), seed)
+
+
+def await_files(servers: list[redis.Redis]) -> None:
+    """Wait until no server writes a file. The rewrites that a fill sets off would count for the next command."""
+
+    def is_quiet(server: redis.Redis) -> bool:
+        info = server.info("persistence")
+        return not (info["rdb_bgsave_in_progress"] or info["aof_rewrite_in_progress"] or info["aof_rewrite_scheduled"])
+
+    wait_for(lambda: all(map(is_quiet, servers)), "no server saves", 600)
 
 
 def fill(topology: Topology, transport: Transport, small: int, large: int = 0) -> None:

@@ -1,6 +1,6 @@
 """Measures imports against `valkey-cli --cluster import`, the pause of writes at a cut-over, and our own memory.
 
-    python -m benchmarks.data.importing [--keys 1000000] [--large] [--rounds 1] [--peer CHECKOUT] [--keep]
+    python -m benchmarks.data.importing [--keys 1000000] [--rounds 1] [--peer CHECKOUT] [--keep]
 
 The source is one server, and the target a cluster of three shards without replicas, all on loopback and with default
 settings. The run needs about 600 bytes of memory for each key, and 600 bytes in TMPDIR.
@@ -45,13 +45,12 @@ class Results:
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--keys", type=int, default=1_000_000)
-    parser.add_argument("--large", action="store_true", help="ten times the keys, only from Valkey, and no rival")
     parser.add_argument("--rounds", type=int, default=1)
     parser.add_argument("--peer", type=Path, help="another checkout, with its own .venv; its rows are not kept")
     parser.add_argument("--keep", action="store_true", help="write results and the page")
     options = parser.parse_args()
     begun, ours, theirs = load(), Results(), Results()
-    keys, section = (10 * options.keys, "importing-large") if options.large else (options.keys, "importing")
+    keys = options.keys
     with tempfile.TemporaryDirectory() as name, lab(Path(name), 3, replicas=0) as made:
         directory = Path(name)
         (directory / "cluster.yml").write_text(f"{SPEC.format(ports=made.ports)}replicas: 0\n", "utf-8")
@@ -61,15 +60,14 @@ def main() -> None:
             for checkout in results:  # compiles its modules
                 checkout.run("import", "--from", saved(empty, directory / "source.rdb"))
         for _ in range(options.rounds):
-            measure(made, bundled_binary(), keys, results, rival=None if options.large else ours)
-            if not options.large:
-                measure(made, release("redis", "8.8"), keys, results, rival=None)
+            measure(made, bundled_binary(), keys, results, rival=ours)
+            measure(made, release("redis", "8.8"), keys, results, rival=None)
     heads = ["keys", "command", "seconds", "keys/s", "times as fast", "writes paused, s", "our peak memory, MB"]
     head = f"Rounds: {options.rounds}. Load at the start: {begun}."
     print(f"{head}\n\n{table(heads, [*rows_of(keys, ours), *rows_of(keys, theirs)])}")
     if options.keep:
-        save(section, {"load": begun, "keys": keys, "rounds": options.rounds, "figures": vars(ours)})
-        write_section(section, f"{head}\n\n{table(heads, rows_of(keys, ours))}")
+        save("importing", {"load": begun, "keys": keys, "rounds": options.rounds, "figures": vars(ours)})
+        write_section("importing", f"{head}\n\n{table(heads, rows_of(keys, ours))}")
 
 
 def rows_of(keys: int, results: Results) -> Iterator[list[str]]:

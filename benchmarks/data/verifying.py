@@ -11,17 +11,19 @@ from __future__ import annotations
 import argparse
 import sys
 import tempfile
+import threading
 import time
 from collections import defaultdict
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
 from functools import partial
 from pathlib import Path
 
 import redis
 from benchmarks.common import BenchmarkError, Ran, Spread, load, run, save, table, write_section
-from benchmarks.data.backup import await_files, writing
 from benchmarks.data.checkouts import LIMIT, SPEC, Checkout, checkouts
-from benchmarks.keys import fill_mixed
+from benchmarks.keys import await_files, fill_mixed
+from redis.crc import key_slot
 from tests.kit.loopback.clusters import Lab, client, lab
 from tests.kit.waiting import wait_for
 
@@ -54,9 +56,8 @@ def main() -> None:
     print(f"{head}\n\n{table_of(results)}")
     if options.keep:
         kept = {name: results[name] for name in (PLAIN, DEEP, SCRIPT)}
-        section = "verifying-large" if options.keys > 1_000_000 else "verifying"
-        save(section, {"load": begun, "keys": options.keys, "idle_p99_ms": idle, "figures": kept})
-        write_section(section, f"{head}\n\n{table_of(kept)}")
+        save("verifying", {"load": begun, "keys": options.keys, "idle_p99_ms": idle, "figures": kept})
+        write_section("verifying", f"{head}\n\n{table_of(kept)}")
 
 
 def table_of(results: Results) -> str:
@@ -99,7 +100,31 @@ def fill(made: Lab, keys: int) -> None:
     """Write the keys, and wait until the servers have written them to their files."""
     fill_mixed([client(port) for port in made.primary_ports()], keys)
     wait_for(lambda: sum(client(port).dbsize() for port in made.ports) == 2 * keys, "all keys have arrived", 600)
-    await_files(made)
+    await_files([client(port) for port in made.ports])
+
+
+@contextmanager
+def writing(made: Lab, p99: list[float]) -> Iterator[None]:
+    """Overwrite one key each millisecond. Add the 99th percentile of the latency to `p99`, in milliseconds."""
+    slot = key_slot(b"k0")
+    one = client(next(port for port, slots in made.primary_ports().items() if slot in slots))
+    over, took = threading.Event(), list[float]()
+
+    def write() -> None:
+        while not over.wait(0.001):
+            began = time.perf_counter()
+            one.set("k0", "x" * 100)
+            took.append(time.perf_counter() - began)
+
+    one.ping()
+    thread = threading.Thread(target=write)
+    thread.start()
+    try:
+        yield
+    finally:
+        over.set()
+        thread.join()
+    p99.append(1000 * sorted(took)[len(took) * 99 // 100])
 
 
 def cpu_of(made: Lab) -> float:

@@ -9,7 +9,6 @@ existing ones save.
 
 from __future__ import annotations
 
-import compileall
 import os
 import re
 import shutil
@@ -45,13 +44,14 @@ def environment(**more: str) -> dict[str, str]:
     return {name: value for name, value in os.environ.items() if name in KEPT} | more
 
 
-def prepared(checkout: Path) -> str:
-    """Compile the checkout, as `common` compiles this one. Returns its name for the table."""
-    compileall.compile_dir(checkout / "src", quiet=2)
-    if not (checkout / ".git").exists():  # an export
-        return checkout.name
-    commit = run_or_raise("git", "-C", checkout, "rev-parse", "--short", "HEAD").text.strip()
-    return f"commit {commit}"
+def plain_inventory(hosts: Sequence[LabHost]) -> str:
+    """An inventory for pyinfra that does not import shardwright."""
+    data = {
+        "ssh_user": hosts[0].ssh_user,
+        "ssh_key": str(hosts[0].ssh_key),
+        "ssh_known_hosts_file": str(hosts[0].known_hosts),
+    }
+    return f"hosts = {[(h.address, data) for h in hosts]!r}\n"
 
 
 class Shardwright:
@@ -60,20 +60,13 @@ class Shardwright:
     Args:
         directory: for the environment.
         hosts: each gets one server.
-        checkout: another checkout of shardwright to run, with its `.venv` if it has one; None for this one.
     """
 
     name, engine, port = "bench", '{product: redis, version: "7.0"}', PORT
 
-    def __init__(self, directory: Path, hosts: Sequence[LabHost], checkout: Path | None = None) -> None:
+    def __init__(self, directory: Path, hosts: Sequence[LabHost]) -> None:
         self.hosts = hosts
         self._directory = directory
-        self._checkout = checkout or ROOT
-        self._programs, self._variables = Path(sys.executable).parent, {"SHARDWRIGHT_PASSWORD": PASSWORD}
-        if checkout and (checkout / ".venv").exists():
-            self._programs = checkout / ".venv" / "bin"
-        elif checkout:
-            self._variables["PYTHONPATH"] = str(checkout / "src")
         directory.mkdir(parents=True, exist_ok=True)
         ssh = {"key": hosts[0].ssh_key, "known_hosts": hosts[0].known_hosts}
         head = SPEC.format(name=self.name, engine=self.engine, shards=len(hosts) // 2, **ssh)
@@ -82,33 +75,11 @@ class Shardwright:
         )
         (directory / "cluster.yml").write_text(head + rows, encoding="utf-8")
         (directory / "inventory.py").write_text(INVENTORY, encoding="utf-8")
-        data = {
-            "ssh_user": hosts[0].ssh_user,
-            "ssh_key": str(hosts[0].ssh_key),
-            "ssh_known_hosts_file": str(hosts[0].known_hosts),
-        }
-        plain = f"hosts = {[(h.address, data) for h in hosts]!r}\n"
-        (directory / "plain.py").write_text(plain, encoding="utf-8")
+        (directory / "plain.py").write_text(plain_inventory(hosts), encoding="utf-8")
 
     def deploy(self) -> Ran:
         """A complete deploy, as in the README."""
-        return self._pyinfra(self._directory / "inventory.py", self._checkout / "deploy" / "cluster.py")
-
-    def own_command(self) -> Ran:
-        """The same deploy by ``shardwright deploy``."""
-        return self._run("shardwright", "deploy", self._directory)
-
-    def status(self) -> Ran:
-        """``shardwright status``. It fails unless the cluster is healthy."""
-        return self._run("shardwright", "status", self._directory)
-
-    def verify(self) -> Ran:
-        """``shardwright verify``, which also inspects the hosts. It fails unless the cluster is healthy."""
-        return self._run("shardwright", "verify", self._directory)
-
-    def floor(self) -> Ran:
-        """The cost of pyinfra itself: run a command that does nothing on every host."""
-        return self._pyinfra(self._directory / "plain.py", "exec", "--", "true")
+        return self._pyinfra(self._directory / "inventory.py", ROOT / "deploy" / "cluster.py")
 
     def packages(self) -> Ran:
         """What apt alone takes: pyinfra installs the server's packages on every host, and nothing else."""
@@ -118,12 +89,10 @@ class Shardwright:
         )
 
     def _pyinfra(self, *words: str | Path) -> Ran:
-        return self._run("pyinfra", "-y", *words)
-
-    def _run(self, program: str, *words: str | Path) -> Ran:
-        ended = run([self._programs / program, *words], env=environment(**self._variables), cwd=self._directory)
+        program = Path(sys.executable).with_name("pyinfra")
+        ended = run([program, "-y", *words], env=environment(SHARDWRIGHT_PASSWORD=PASSWORD), cwd=self._directory)
         if ended.code:
-            raise BenchmarkError(f"{program}: exit {ended.code}\n{ended.text[-3000:]}")
+            raise BenchmarkError(f"pyinfra: exit {ended.code}\n{ended.text[-3000:]}")
         return ended
 
     def check(self, ended: Ran, *, changed: bool) -> None:
@@ -145,12 +114,6 @@ class Bundled(Shardwright):
     """Deploys a second cluster to the same hosts, with the bundled engine."""
 
     name, engine, port = "bench-bundled", "bundled", PORT + 1
-
-
-class Peer(Shardwright):
-    """Deploys a second cluster to the same hosts, for another checkout."""
-
-    name, port = "bench-peer", PORT + 2
 
 
 class Roles(Shardwright):

@@ -1,7 +1,6 @@
-"""Measures complete deploys on real hosts: shardwright against Ansible, and the cost of a run that changes nothing.
+"""Measures complete deploys on real hosts: shardwright against Ansible.
 
     python -m benchmarks.deploy.deploying            # as root, in the repository, with its virtual environment
-    python -m benchmarks.deploy.deploying --no-op --peer ../release      # only runs that change nothing, on six hosts
 
 It uses a test lab named ``bench``. For every tool and round, its hosts are as if newly installed. The tools take turns,
 so that other load affects all of them. The ssh sessions are counted in the journals of the hosts.
@@ -18,7 +17,7 @@ from pathlib import Path
 from typing import Any
 
 from benchmarks.common import BenchmarkError, Ran, Spread, load, save, table, write_section
-from benchmarks.deploy.deployers import Ansible, Bundled, Peer, Roles, Shardwright, prepared
+from benchmarks.deploy.deployers import Ansible, Bundled, Roles, Shardwright
 from tests.kit.lab import Lab, LabHost
 from tests.kit.lab.common import wait_for
 
@@ -26,7 +25,6 @@ OURS, ROLES = "shardwright", "shardwright's roles"
 APT = "apt alone, by pyinfra"
 PLAIN, TUNED = "Ansible, its defaults", "Ansible, pipelining and a fork a host"
 FIRST, SECOND, KEPT = "first run", "second run", "second run, connections kept"
-NO_OP, STATUS, FLOOR = "no-op", "status", "pyinfra exec -- true"
 PACKAGES, BUNDLED, SIDE_BY_SIDE = "packages", "the bundled engine", "no-op, two clusters"
 HOSTS = 6
 
@@ -60,9 +58,7 @@ def main() -> int:
     lab = Lab.of_this_run("bench")
     with tempfile.TemporaryDirectory(prefix="bench-") as name:
         try:
-            if not options.no_op:
-                _compare_tools(lab, Path(name), options)
-            _compare_no_ops(lab, Path(name), options)
+            _compare_tools(lab, Path(name), options)
         except BenchmarkError as error:
             print(f"ERROR {error}", file=sys.stderr)
             return 1
@@ -85,41 +81,18 @@ def _compare_tools(lab: Lab, directory: Path, options: argparse.Namespace) -> No
         write_section("deploying", text)
 
 
-def _compare_no_ops(lab: Lab, directory: Path, options: argparse.Namespace) -> None:
-    """The rows of the peer are printed, but not kept."""
-    rows = [row for size in options.sizes for row in _growing(lab, directory, size, options.repeats, options.peer)]
-    if not rows:
-        return
-    print(no_op_report(rows))
-    if options.keep:
-        kept = [row for row in rows if row.tool in (OURS, FLOOR)]
-        save("no_op", {"runs": [vars(row) for row in kept]})
-        write_section("no_op", no_op_report(kept))
-
-
 def _options() -> argparse.Namespace:
     parser = argparse.ArgumentParser(description=__doc__.splitlines()[0] if __doc__ else None)
     parser.add_argument(
         "--rounds", type=int, default=3, help="deploys by each tool, on fresh hosts (default 3; 0: none)"
     )
-    parser.add_argument("--repeats", type=int, default=5, help="runs that change nothing, at each size (default 5)")
-    parser.add_argument("--sizes", type=_sizes, help="numbers of hosts (default 6,12,24, with --no-op 6; '': none)")
-    parser.add_argument("--no-op", action="store_true", help="only compare runs that change nothing with pyinfra's own")
-    parser.add_argument("--peer", type=lambda text: Path(text).resolve(), help="another checkout, with its .venv")
+    parser.add_argument("--repeats", type=int, default=5, help="second runs with bundle and packages (default 5)")
     parser.add_argument("--no-bundle", dest="bundle", action="store_false", help="don't compare bundle and packages")
     parser.add_argument("--keep", action="store_true", help="write benchmarks/results and benchmarks/README.md")
     options = parser.parse_args()
-    if options.sizes is None:
-        options.sizes = (HOSTS,) if options.no_op else (HOSTS, 12, 24)
     if options.repeats < 1:
         parser.error("--repeats must be at least 1")
-    if options.peer and not (options.peer / ".venv" / "bin" / "pyinfra").exists():
-        parser.error(f"{options.peer} has no .venv/bin/pyinfra; run scripts/test --quick there")
     return options
-
-
-def _sizes(text: str) -> tuple[int, ...]:
-    return tuple(int(word) for word in text.split(",") if word)
 
 
 # --- measuring -------------------------------------------------------------------------------------
@@ -182,22 +155,6 @@ def _engines(lab: Lab, directory: Path, repeats: int) -> Iterator[Row]:
             yield _deployed(name, SIDE_BY_SIDE, tool)
 
 
-def _growing(lab: Lab, directory: Path, size: int, repeats: int, peer: Path | None) -> Iterator[Row]:
-    """The peer has a second cluster on the same hosts, so that the two can take turns."""
-    hosts = _fresh(lab, size)
-    tools = {OURS: Shardwright(directory / f"size-{size}", hosts)}
-    if peer:
-        tools[prepared(peer)] = Peer(directory / f"peer-{size}", hosts, peer)
-    for tool in tools.values():
-        tool.check(tool.deploy(), changed=True)
-    for _ in range(repeats):
-        for name, tool in tools.items():
-            yield _deployed(name, NO_OP, tool)
-        yield _measured(FLOOR, NO_OP, hosts, tools[OURS].floor)[1]
-        for name, tool in tools.items():
-            yield _measured(name, STATUS, hosts, tool.status)[1]
-
-
 def _fresh(lab: Lab, count: int) -> list[LabHost]:
     """Hosts as if newly installed. Their sshd is set to log each session."""
     hosts = lab.fresh(count)
@@ -239,21 +196,8 @@ def report(rows: Sequence[Row], version: str) -> str:
     return "\n\n".join([*parts, _load_text(rows)])
 
 
-def no_op_report(rows: Sequence[Row]) -> str:
-    """The runs that change nothing as Markdown."""
-    deploys = [r for r in rows if r.case == NO_OP]
-    sizes = sorted({r.hosts for r in rows})
-    ratios = [_floor_text(deploys, tool, size) for tool in _tools(rows) if tool != FLOOR for size in sizes]
-    prices = [_price(deploys, sizes)] if len(sizes) > 1 else []
-    return "\n\n".join([_growing_table(rows), "\n".join(ratios), *prices, _load_text(rows)])
-
-
 def _load_text(rows: Sequence[Row]) -> str:
     return f"Load average (one minute) at the start of the runs: {Spread.of(r.load for r in rows).text()}."
-
-
-def _tools(rows: Sequence[Row]) -> list[str]:
-    return list(dict.fromkeys(r.tool for r in rows))
 
 
 def _of(rows: Sequence[Row], field: str, **wanted: Any) -> Spread:
@@ -296,35 +240,6 @@ def _engines_text(rows: Sequence[Row]) -> str:
         f"Nothing to change, two clusters on the same hosts, {packages.runs} runs each: {packages.text(2)} s with "
         f"{PACKAGES}, {bundled.text(2)} s with {BUNDLED}."
     )
-
-
-def _growing_table(rows: Sequence[Row]) -> str:
-    lines = []
-    for size, case, tool in dict.fromkeys((r.hosts, r.case, r.tool) for r in rows):
-        wall, cpu, memory, sessions, most = (
-            _of(rows, field, hosts=size, case=case, tool=tool)
-            for field in ("wall", "cpu", "memory", "sessions", "most")
-        )
-        name = f"{tool}: status" if case == STATUS else tool
-        counts = (f"{count:.0f}" for count in (memory.most, sessions.median, most.most))
-        lines.append([name, str(size), wall.text(2), cpu.text(2), *counts])
-    heads = ["nothing to change", "hosts", "wall, s", "CPU here, s", "memory, MB", "sessions", "most on a host"]
-    return table(heads, lines)
-
-
-def _floor_text(rows: Sequence[Row], tool: str, size: int) -> str:
-    deploys, floors = ([r.wall for r in rows if (r.tool, r.hosts) == (name, size)] for name in (tool, FLOOR))
-    ratios = Spread.of(a / b for a, b in zip(deploys, floors, strict=True))
-    return f"On {size} hosts, {tool} takes {ratios.text(2)} times as long as `{FLOOR}`."
-
-
-def _price(rows: Sequence[Row], sizes: Sequence[int]) -> str:
-    said = []
-    for tool in _tools(rows):
-        low, high = ([_of(rows, f, tool=tool, hosts=s).median for f in ("wall", "cpu")] for s in (sizes[0], sizes[-1]))
-        wall, cpu = ((b - a) / (sizes[-1] - sizes[0]) * 1000 for a, b in zip(low, high, strict=True))
-        said.append(f"{tool} {wall:.0f} ms ({cpu:.0f} ms of CPU here)")
-    return f"Each host more costs ({sizes[0]} to {sizes[-1]} hosts): {'; '.join(said)}."
 
 
 if __name__ == "__main__":

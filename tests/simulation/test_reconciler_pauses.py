@@ -7,13 +7,10 @@ from types import SimpleNamespace
 
 import pytest
 from tests.kit.fake_kubernetes.runs import deployed
+from tests.kit.fake_kubernetes.stepped_reconciler import stepped_reconciler
 
-from shardwright.app.reconcile.endpoints import Vitals
-from shardwright.app.reconcile.inputs import Inputs, identity_of
-from shardwright.app.reconcile.reconciler import ReconcileOptions, Reconciler
 from shardwright.app.reconcile.unattended import Repairs
 from shardwright.errors import ApplyError
-from shardwright.model.progress import no_progress
 
 
 class TimeIsUp(BaseException):
@@ -27,10 +24,7 @@ class Loop:
         self.deployment, self.clock, self.starts = deployment, deployment.clock, []
         self.file = directory / "cluster.yml"
         self.file.write_text(json.dumps(deployment.fields))
-        options = ReconcileOptions(self.file, (), 300, "")
-        inputs, vitals = Inputs(self.file, identity_of(self.file), api, directory), Vitals(self.clock.now)
-        self.reconciler = Reconciler("cache", options, api, self.clock, inputs, vitals, self._log, lambda: no_progress)
-        self.reconciler._wake = SimpleNamespace(wait=lambda _: self.clock.sleep(1), clear=tuple)
+        self.reconciler = stepped_reconciler(self.file, api, self.clock, self._log)
         self.reconciler._step()
         assert self.status["phase"] == "Proved"
         self.starts.clear()

@@ -65,7 +65,7 @@ MODES = {
     "two-copies": {"mode": "sentinel", "replicas": 1},
 }
 KEYS = {f"key-{n}": f"value-{n}" for n in range(12)}
-_PASSWORDS = {"PASSWORD": "the-first-password-0123456789", "NEXT": "the-second-password-0123456789"}
+PASSWORDS = {"PASSWORD": "the-first-password-0123456789", "NEXT": "the-second-password-0123456789"}
 _LOGIN = Login("https://kubernetes.invalid", "fake", NAMESPACE, ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT))
 
 
@@ -111,7 +111,7 @@ class Deployment:
 
     def environment(self, edit: Mapping | None = None) -> Environment:
         text = json.dumps(merged(self.fields, edit or {}))
-        return Environment(Path("cluster.yml"), loads(text, env=_PASSWORDS)[0])
+        return Environment(Path("cluster.yml"), loads(text, env=PASSWORDS)[0])
 
     def run(self, command: Command, edit: Mapping | None = None, **options: object) -> Outcome:
         with self._in_memory():
