@@ -7,13 +7,18 @@ match its text.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Iterator, Mapping
+import re
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass, replace
 from typing import Self
 
 NAMED_CHANGES = 3
 """How many of the changes made before an error its text lists."""
+ALIKE = 10
+"""More mistakes of one kind in one field of a list are said once."""
+MESSAGES = 20
+"""How many messages about a spec are printed."""
 
 
 class Choices(str):
@@ -210,6 +215,26 @@ class Problem:
     line: int = 0
 
 
+def _folded(problems: Sequence[Problem]) -> list[tuple[Problem, str]]:
+    """The problems to print, each with a text about the others that it stands for; empty if there are none.
+
+    A typo in a template is in each of 200 hosts. Its first message says all that there is to say.
+    """
+    kinds = [(problem.code, re.sub(r"\[[^]]*\]", "[]", problem.path)) for problem in problems]
+    groups: dict[tuple[str, str], list[Problem]] = {}
+    for kind, problem in zip(kinds, problems, strict=True):
+        groups.setdefault(kind, []).append(problem)
+    messages = []
+    for kind, problem in zip(kinds, problems, strict=True):
+        group = groups[kind]
+        if len(group) <= ALIKE or "[]" not in kind[1]:
+            messages.append((problem, ""))
+        elif problem is group[0]:
+            named = [f"{one.path} (line {one.line})" if one.line else one.path for one in group[1:4]]
+            messages.append((problem, f"{', '.join(named)} and {len(group) - 4:,} more"))
+    return messages
+
+
 class SpecError(ShardwrightError):
     """The file must be changed. Contains every problem that was found, not only the first."""
 
@@ -230,7 +255,8 @@ class SpecError(ShardwrightError):
 
     def __str__(self) -> str:
         lines = ["; ".join([self.message, *self.changes_lines])]
-        for problem in self.problems:
+        messages = _folded(self.problems)
+        for problem, others in messages[:MESSAGES]:
             where = f"{self.file}:{problem.line}" if problem.line else self.file
             path = f" {problem.path}" if problem.path else ""
             lines.append(f"{where}:{path} [{problem.code}]")
@@ -238,6 +264,10 @@ class SpecError(ShardwrightError):
             lines.append(f"  wanted: {problem.wanted}")
             if problem.hint:
                 lines.append(f"  hint:   {indented(problem.hint, 8)}")
+            if others:
+                lines.append(f"  also:   {others}")
+        if len(messages) > MESSAGES:
+            lines.append(f"These are the first {MESSAGES} of {len(messages):,} messages. Correct them, and run again.")
         return "\n".join(lines)
 
 

@@ -10,6 +10,7 @@ from tests.docs.pages import ROOT, anchors, first_cells, pages, section, without
 from tests.kit.engines.releases import RELEASES
 
 from shardwright.errors import ApplyError, ObservationError, PlanError, SpecError
+from shardwright.model import input_limits
 from shardwright.model.hazard_kind import HazardKind
 from shardwright.model.option_words import STANDING
 from shardwright.spec import load as spec_file
@@ -30,6 +31,14 @@ def test_links_lead_somewhere() -> None:
             if not found.exists() or (anchor and anchor not in anchors(found.read_text())):
                 dead.append(f"{page.relative_to(ROOT)}: {target}")
     assert dead == []
+
+
+def test_the_page_of_limits_states_each_limit() -> None:
+    page = (DOCS / "reference/limits.md").read_text()
+    stated = set(re.findall(r"\d[\d,]*\d", page))
+    limits = {name: value for name, value in vars(input_limits).items() if name.isupper()}
+    assert len(limits) > 20
+    assert [name for name, value in limits.items() if f"{value:,}" not in stated] == []
 
 
 def test_rows_have_as_many_cells_as_their_table() -> None:

@@ -38,6 +38,7 @@ from shardwright.errors import Problem, SpecError
 from shardwright.model.certificates import PODS, Certificates, Leaf
 from shardwright.model.consent import missing_consent
 from shardwright.model.hazard_kind import HazardKind
+from shardwright.model.input_limits import PEM_BYTES
 from shardwright.model.plan import Hazard
 from shardwright.model.secret import Secret
 from shardwright.server.certificates import (
@@ -68,7 +69,6 @@ from shardwright.spec.model import ClusterSpec, HostSpec, KubernetesSpec
 from shardwright.spec.model.tls import CLIENT, AuthClients, Tls, is_variable
 from shardwright.whole_files import write_whole
 
-MOST_BYTES = 1 << 20
 LOOPBACK = ("127.0.0.1", "localhost")
 SECRET_FIELDS = ("tls.crt", "tls.key", "ca.crt")
 """The fields of a Secret with a certificate, as cert-manager writes them."""
@@ -240,7 +240,7 @@ def read_pem(path: Path) -> tuple[str, int]:
     Raises:
         OSError: see `read_regular`.
     """
-    raw, mode = read_regular(path, MOST_BYTES)
+    raw, mode = read_regular(path, PEM_BYTES)
     return raw.decode(encoding_of(raw), "replace"), mode
 
 

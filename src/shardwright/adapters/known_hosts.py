@@ -13,8 +13,11 @@ import os
 import re
 import time
 from collections.abc import Iterable, Iterator
+from contextlib import suppress
 from dataclasses import dataclass
 from pathlib import Path
+
+from shardwright.model.input_limits import CONFIGURATION_BYTES
 
 AUTHORITY = "@cert-authority"
 REVOKED = "@revoked"
@@ -47,11 +50,7 @@ class Entry:
 def read_entries(files: Iterable[str]) -> Iterator[Entry]:
     """The lines of these files. Like ssh, it skips damaged lines, and files that it can't read."""
     for file in files:
-        try:
-            content = Path(file).read_bytes()
-        except OSError:
-            continue
-        for number, line in enumerate(content.split(b"\n"), 1):
+        for number, line in enumerate(_lines(file), 1):
             fields = [field.decode(errors="replace") for field in line.split()]
             marker = fields.pop(0) if line.lstrip().startswith(b"@") else ""
             if len(fields) < 3 or fields[0].startswith("#"):
@@ -59,6 +58,13 @@ def read_entries(files: Iterable[str]) -> Iterator[Entry]:
             key = _decoded(fields[2])
             if type_of(key) == type_for(fields[1]):
                 yield Entry(file, number, marker, fields[0], key)
+
+
+def _lines(file: str) -> Iterator[bytes]:
+    """A fleet's file may be of any size. It ends at a line that is too long to be one of such a file."""
+    with suppress(OSError), open(file, "rb") as lines:
+        while 0 < len(line := lines.readline(CONFIGURATION_BYTES)) < CONFIGURATION_BYTES:
+            yield line
 
 
 def append(file: str, line: str) -> None:

@@ -18,6 +18,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from shardwright.spec.local_files.file_access import denial
+from shardwright.spec.local_files.regular_files import read_configuration
 from shardwright.spec.model import Ssh
 from shardwright.spec.values.jump_host import NONE
 
@@ -173,7 +174,7 @@ def lines_of(file: Path, parents: tuple[Path, ...] = ()) -> Iterator[str]:
     """The lines of a configuration, for a parser that knows neither `Include` nor a comment after a value."""
     if file in parents:
         raise ValueError(f"{file} includes itself")
-    for text in file.read_text(encoding="utf-8").splitlines():
+    for text in read_configuration(file).decode().splitlines():
         line = re.sub(r"""("[^"]*"|'[^']*')|\s#.*""", r"\1", text).strip()
         include = re.fullmatch(r"include[\s=]+(.*)", line, re.IGNORECASE)
         if include is None:
@@ -199,7 +200,7 @@ def _system_matters() -> bool:
 
 def _text(file: Path | str) -> str:
     try:
-        return Path(file).read_text(encoding="utf-8", errors="replace")
+        return read_configuration(file).decode(errors="replace")
     except OSError:
         return ""
 

@@ -39,7 +39,9 @@ from shardwright.adapters.host_keys import HostKeys
 from shardwright.adapters.ssh import keep_alive
 from shardwright.adapters.ssh_config import Login, Options
 from shardwright.model.host_key import KeyRejected
+from shardwright.model.input_limits import KEY_BYTES
 from shardwright.spec.local_files.file_access import is_readable_file
+from shardwright.spec.local_files.regular_files import read_regular
 from shardwright.spec.local_files.ssh_key import has_passphrase
 from shardwright.spec.model import HostSpec, Ssh
 from shardwright.spec.values.jump_host import hops, jump_hosts, through
@@ -296,8 +298,15 @@ class _KeyLogin:
         files = [Path(f"{key.removesuffix('.pub')}.pub") for key in login.keys]
         if not login.only_keys or not files or not all(is_readable_file(file) for file in files):
             return keys
-        named = [word for file in files for word in file.read_text(errors="replace").split()]
+        named = [word for file in files for word in _public_key_words(file)]
         return [key for key in keys if key.get_base64() in named or "-cert-" in key.get_name()]
+
+
+def _public_key_words(file: Path) -> list[str]:
+    try:
+        return read_regular(file, KEY_BYTES)[0].decode(errors="replace").split()
+    except OSError:  # so it is no key
+        return []
 
 
 class _Route(NamedTuple):

@@ -16,7 +16,9 @@ from shardwright.app.environment import Environment
 from shardwright.errors import PlanError
 from shardwright.model.backup_place import Place, Remote, read_place
 from shardwright.model.option_words import UNSAVED
+from shardwright.model.stored_json import Stored
 from shardwright.report.ledger import make_reports_directory
+from shardwright.spec.local_files.regular_files import read_stored
 from shardwright.spec.model import ClusterSpec
 from shardwright.spec.model.mounts import mount_of
 from shardwright.whole_files import PUBLIC, write_whole
@@ -93,7 +95,6 @@ def _write(environment: Environment, reports: Path, field: str, text: str) -> No
 def _read(path: Path, field: str) -> dict[str, str]:
     """The texts of one field by environment; empty if the note is missing, damaged, or has another format."""
     try:
-        fields = json.loads(path.read_text(encoding="utf-8"))
-        return {name: str(text) for name, text in fields[field].items()} if fields["format"] == FORMAT else {}
-    except (OSError, ValueError, TypeError, KeyError, AttributeError):
+        return Stored.parse(read_stored(path), FORMAT)[field].texts_by_name
+    except (OSError, ValueError):
         return {}

@@ -12,6 +12,7 @@ from datetime import UTC, datetime
 
 from shardwright.model.option_words import ENVIRONMENT
 from shardwright.model.report import Finding, Severity
+from shardwright.model.stored_json import Stored
 from shardwright.model.wording import count, duration
 from shardwright.spec.model.backup_schedule import BackupSchedule, Period
 
@@ -31,6 +32,11 @@ class DrillRecord:
     seconds: float = 0
     keys: int = 0
     failure: str = ""
+
+    @classmethod
+    def read(cls, fields: Stored) -> DrillRecord:
+        """Read the stored form. Raises `ValueError`."""
+        return cls(fields["ended"].seconds, fields["seconds"].seconds, fields["keys"].count, fields["failure"].text)
 
 
 @dataclass(frozen=True, slots=True)

@@ -7,12 +7,11 @@ volume of the backups nor the logins of their server.
 from __future__ import annotations
 
 import json
-from collections.abc import Mapping
 from dataclasses import dataclass
-from typing import Any
 
 from shardwright.backups.freshness import DrillRecord, Freshness
 from shardwright.model.report import Finding, Severity
+from shardwright.model.stored_json import Stored
 
 FORMAT = 1
 _MOST_BYTES = 4_000
@@ -62,15 +61,13 @@ class JobResult:
 def read_result(text: str) -> JobResult | None:
     """Read the stored form; None for any other text, such as the end of a log."""
     try:
-        fields = json.loads(text)
-        if fields["format"] != FORMAT:
-            return None
+        fields = Stored.parse(text, FORMAT)
         findings = tuple(
-            Finding(str(one["code"]), Severity(one["severity"]), "", str(one["message"]), str(one["hint"]))
+            Finding(one["code"].text, Severity(one["severity"].text), "", one["message"].text, one["hint"].text)
             for one in fields["findings"]
         )
-        return JobResult(findings, bool(fields["refused"]), _state(fields["state"]) if fields["state"] else None)
-    except (ValueError, KeyError, TypeError):
+        return JobResult(findings, fields["refused"].flag, _state(fields["state"]))
+    except ValueError:
         return None
 
 
@@ -89,7 +86,8 @@ def _state_fields(state: Freshness, longest: int) -> dict[str, object]:
     }
 
 
-def _state(fields: Mapping[str, Any]) -> Freshness:
-    drill = fields["drill"]
-    record = DrillRecord(float(drill["ended"]), float(drill["seconds"]), int(drill["keys"]), str(drill["failure"]))
-    return Freshness(str(fields["cluster"]), str(fields["backup"]), float(fields["point"]), record)
+def _state(fields: Stored) -> Freshness | None:
+    if fields.value is None:
+        return None
+    drill = DrillRecord.read(fields["drill"])
+    return Freshness(fields["cluster"].text, fields["backup"].text, fields["point"].seconds, drill)

@@ -12,8 +12,9 @@ from typing import Any
 
 from shardwright.model.backup import BackupSet, ShardSnapshot, SnapshotCheck, SnapshotCounts
 from shardwright.model.backup_owner import Owner
+from shardwright.model.input_limits import DIGITS, FILE_NAME_BYTES
 from shardwright.model.server_modules import ModuleState, SearchIndexes
-from shardwright.model.slots import SlotSet
+from shardwright.model.stored_json import Stored
 
 MANIFEST = "manifest.json"
 SIGNATURE, USERS, SPEC = f"{MANIFEST}.sig", "users.acl", "cluster.yml"
@@ -33,6 +34,7 @@ _FILES = (
     GIT_IGNORE,
     *(n + end for n in ("*.rdb", USERS, SPEC) for end in ("", ENCRYPTED)),
 )
+_DIGITS_AS_ZEROS = bytes.maketrans(b"123456789", b"000000000")
 
 
 def is_file_of_set(name: str) -> bool:
@@ -73,36 +75,33 @@ def to_json(backup: BackupSet) -> str:
     return json.dumps(fields, indent=2) + "\n"
 
 
-def from_json(text: str) -> BackupSet:
+def from_json(text: str | bytes) -> BackupSet:
     """Return the set that a manifest describes.
 
     Raises:
         ValueError: the text is not a manifest, or the shards of a whole set do not have all slots.
     """
-    try:
-        fields: dict[str, Any] = json.loads(text)
-        if (found := fields["format"]) not in (FORMAT, PARTIAL_FORMAT, MODULES_FORMAT):
-            raise ValueError(f"format {found!r}, wanted {FORMAT} to {MODULES_FORMAT}")
-        backup = BackupSet(
-            name=fields["name"],
-            cluster=fields["cluster"],
-            made=fields["made"],
-            product=fields["product"],
-            version=fields["version"],
-            tool_version=fields["tool_version"],
-            shards=tuple(map(_shard, fields["shards"])),
-            functions=fields["functions"],
-            users=tuple(map(_user, fields["users"])),
-            files=fields.get("files", {}),
-            missing_shards=tuple(map(str, fields.get("missing_shards", ()))) if found != FORMAT else (),
-            modules=tuple(map(_module, fields.get("modules", ()))),
-            indexes=_indexes(fields),
-            owner=read_owner(fields["cluster"], fields.get("deployment")),
-        )
-        for file in backup.files:
-            _require_name(file)
-    except (KeyError, TypeError, AttributeError) as error:
-        raise ValueError(f"{type(error).__name__}: {error}") from error
+    fields = Stored.parse(text, FORMAT, PARTIAL_FORMAT, MODULES_FORMAT)
+    may_lack_shards = fields["format"].integer != FORMAT
+    index_names = frozenset(fields.get("search_index_names", []).texts)
+    backup = BackupSet(
+        name=fields["name"].text,
+        cluster=fields["cluster"].text,
+        made=fields["made"].time,
+        product=fields["product"].text,
+        version=fields["version"].text,
+        tool_version=fields["tool_version"].text,
+        shards=tuple(map(_shard, fields["shards"])),
+        functions=fields["functions"].texts_by_name,
+        users=tuple(map(_user, fields["users"].texts)),
+        files={_file_name(name): digest for name, digest in fields.get("files", {}).texts_by_name.items()},
+        missing_shards=fields.get("missing_shards", []).texts if may_lack_shards else (),
+        modules=tuple(map(_module, fields.get("modules", []))),
+        indexes=SearchIndexes(fields.get("search_indexes", 0).count, index_names),
+        owner=read_owner(fields["cluster"].text, fields.get("deployment", None)),
+    )
+    if not backup.name:
+        raise fields["name"].wrong("the name of a set")
     if backup.missing_slots and not (backup.partial and backup.shards):
         raise ValueError(f"no shard holds the slots {backup.missing_slots}")
     return backup
@@ -122,13 +121,18 @@ def owner_fields(owner: Owner) -> dict[str, Any]:
     return fields
 
 
-def read_owner(cluster: str, fields: Mapping[str, Any] | None) -> Owner | None:
-    """Read the result of `owner_fields`. Raises `KeyError`, `TypeError` or `ValueError` for anything else."""
-    if fields is None:
+def read_owner(cluster: str, fields: Stored) -> Owner | None:
+    """Read the result of `owner_fields`; None for null. Raises `ValueError` for anything else."""
+    if fields.value is None:
         return None
-    servers = {str(seat): str(address) for seat, address in dict(fields["servers"]).items()}
-    kubernetes, signer = str(fields["kubernetes"]), str(fields.get("kubernetes_signer", ""))
-    return Owner(cluster, servers, str(fields["hosts_file"]), str(fields["namespace"]), kubernetes, signer)
+    return Owner(
+        cluster=cluster,
+        servers=fields["servers"].texts_by_name,
+        file=fields["hosts_file"].text,
+        namespace=fields["namespace"].text,
+        kubernetes=fields["kubernetes"].text,
+        signer=fields.get("kubernetes_signer", "").text,
+    )
 
 
 def note_to_json(shard: ShardSnapshot, basis: str) -> str:
@@ -136,17 +140,14 @@ def note_to_json(shard: ShardSnapshot, basis: str) -> str:
     return json.dumps([_fields(shard), basis])
 
 
-def note_from_json(text: str) -> tuple[ShardSnapshot, str]:
+def note_from_json(text: str | bytes) -> tuple[ShardSnapshot, str]:
     """Return the arguments of `note_to_json`.
 
     Raises:
         ValueError: the text is not a note.
     """
-    try:
-        fields, basis = json.loads(text)
-        return _shard(fields), basis
-    except (KeyError, TypeError, AttributeError) as error:
-        raise ValueError(f"{type(error).__name__}: {error}") from error
+    fields, basis = Stored.parse(text)
+    return _shard(fields), basis.text
 
 
 def _fields(shard: ShardSnapshot) -> dict[str, Any]:
@@ -163,29 +164,36 @@ def _fields(shard: ShardSnapshot) -> dict[str, Any]:
         "epoch": shard.epoch,
         "memory": shard.memory,
         "databases": shard.databases,
-        "keys_per_slot": " ".join(map(str, shard.keys_per_slot)),
+        "keys_per_slot": shard.slot_counts,
     }
     return fields if shard.counted else {**fields, "checked": shard.checked.value}
 
 
-def _shard(fields: dict[str, Any]) -> ShardSnapshot:
-    _require_name(fields["file"])
-    counts = fields["counts"]
+def _shard(fields: Stored) -> ShardSnapshot:
+    counts, made = fields["counts"], fields.get("made", "")
     return ShardSnapshot(
-        shard=fields["shard"],
-        slots=SlotSet.parse(fields["slots"]),
-        node=fields["node"],
-        file=fields["file"],
-        size=fields["size"],
-        sha256=fields["sha256"],
-        counts=SnapshotCounts(keys=counts["keys"], expiring=counts["expiring"], functions=counts["functions"]),
-        made=fields.get("made", ""),
-        epoch=fields.get("epoch", 0),
-        memory=fields.get("memory", 0),
-        databases=fields.get("databases", 1),
-        keys_per_slot=tuple(map(int, fields.get("keys_per_slot", "").split())),
-        checked=_check(fields.get("checked", SnapshotCheck.ENGINE)),
+        shard=fields["shard"].text,
+        slots=fields["slots"].slots,
+        node=fields["node"].text,
+        file=_file_name(fields["file"].text),
+        size=fields["size"].count,
+        sha256=fields["sha256"].text,
+        counts=SnapshotCounts(counts["keys"].count, counts["expiring"].count, counts["functions"].count),
+        made=made.time if made.text else "",
+        epoch=fields.get("epoch", 0).count,
+        memory=fields.get("memory", 0).count,
+        databases=fields.get("databases", 1).count,
+        slot_counts=_slot_counts(fields.get("keys_per_slot", "")),
+        checked=_check(fields.get("checked", SnapshotCheck.ENGINE.value).text),
     )
+
+
+def _slot_counts(field: Stored) -> str:
+    """Check the numbers without converting them, which would take most of the time of a listing."""
+    shape = field.text.encode("ascii", "replace").translate(_DIGITS_AS_ZEROS)
+    if shape.translate(None, b"0 ") or b"0" * (DIGITS + 1) in shape:
+        raise field.wrong("numbers with blanks between them")
+    return field.text.strip()
 
 
 def _check(name: str) -> SnapshotCheck:
@@ -193,13 +201,8 @@ def _check(name: str) -> SnapshotCheck:
     return next((check for check in SnapshotCheck if check == name), SnapshotCheck.TRANSFER)
 
 
-def _module(fields: dict[str, Any]) -> ModuleState:
-    return ModuleState(str(fields["name"]), int(fields["version"]), str(fields["path"]))
-
-
-def _indexes(fields: dict[str, Any]) -> SearchIndexes:
-    names = frozenset(map(str, fields.get("search_index_names", ())))
-    return SearchIndexes(int(fields.get("search_indexes", 0)), names)
+def _module(fields: Stored) -> ModuleState:
+    return ModuleState(fields["name"].text, fields["version"].integer, fields["path"].text)
 
 
 def _user(text: str) -> str:
@@ -207,6 +210,7 @@ def _user(text: str) -> str:
     return text.removeprefix("user ").partition(" ")[0]
 
 
-def _require_name(file: str) -> None:
-    if "/" in file or file in ("", ".", ".."):
-        raise ValueError(f"{file!r} is no name of a file in the set")
+def _file_name(file: str) -> str:
+    if "/" in file or file in ("", ".", "..") or not file.isprintable() or len(file) > FILE_NAME_BYTES:
+        raise ValueError(f"{file[:60]!r} is no name of a file in the set")
+    return file

@@ -45,7 +45,7 @@ def _is_from_seats(listed: ListedSet, owner: Owner) -> bool:
     """Pods have the same names in all deployments of one name, so nothing speaks against those."""
     if listed.backup is None or not owner.servers:
         return True
-    return any(snapshot.node in owner.servers for snapshot in listed.backup.shards)
+    return not _nodes(listed).isdisjoint(owner.servers)
 
 
 def is_named_by(owner: Owner, name: str) -> bool:
@@ -77,7 +77,8 @@ def candidates(sets: Iterable[ListedSet], owner: Owner) -> list[ListedSet]:
             # A newer set may be its own, too: made by an older version, or with another inventory.
             doubtful = [other for other in others if other.owner is None or owner.shares_servers(other.owner)]
             return [*doubtful[:1], listed]
-        others.append(listed)
+        if not _repeats(listed, others):
+            others.append(listed)
     if any(listed.owner is not None and owner.matches(listed.owner) for listed in others):
         possible = list(without_foreign(others, owner))
         unowned = [listed for listed in possible[:1] if listed.owner is None]
@@ -85,6 +86,22 @@ def candidates(sets: Iterable[ListedSet], owner: Owner) -> list[ListedSet]:
     owned = newest_of_each(others)
     found = [*owned, *_unowned_candidates(others, owned, owner)]
     return [listed for listed in others if listed in found]
+
+
+def _repeats(listed: ListedSet, newer: Sequence[ListedSet]) -> bool:
+    """Whether one of `newer` stands for this set, so that it need not be kept in memory."""
+    for other in reversed(newer):
+        if listed.owner is None:
+            if other.owner is None and _nodes(other) == _nodes(listed):
+                return True
+        elif other.owner is not None and other.owner.matches(listed.owner):
+            # If the deployment had other servers in between, this set links those to still older ones.
+            return other.owner == listed.owner
+    return False
+
+
+def _nodes(listed: ListedSet) -> set[str]:
+    return set() if listed.backup is None else {snapshot.node for snapshot in listed.backup.shards}
 
 
 def newest_of_each(sets: Sequence[ListedSet]) -> list[ListedSet]:

@@ -10,8 +10,8 @@ import json
 import re
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
-from typing import Any
 
+from shardwright.model.stored_json import Stored
 from shardwright.server.function_libraries import RESTORE_NOTES
 from shardwright.server.write_counts import WriteCounts
 
@@ -99,25 +99,23 @@ def _fields(note: RestoreNote) -> dict[str, object]:
 
 def _read(library: bytes) -> RestoreNotes:
     try:
-        fields = json.loads(_FIELDS.findall(library)[0])
-        if fields["format"] != FORMAT:
-            return RestoreNotes()
-        return RestoreNotes(int(fields["serial"]), [*map(_note, fields["restores"])])
-    except (IndexError, ValueError, KeyError, TypeError, AttributeError, OverflowError, RecursionError):
+        fields = Stored.parse(_FIELDS.findall(library)[0], FORMAT)
+        return RestoreNotes(fields["serial"].count, [*map(_note, fields["restores"])])
+    except (IndexError, ValueError):
         return RestoreNotes()
 
 
-def _note(fields: Mapping[str, Any]) -> RestoreNote:
-    counts = {
-        server: WriteCounts(int(one["commands"]), int(one["writes"]), int(one["removals"]), int(one["lapses"]))
-        for server, one in fields["counts"].items()
-    }
+def _note(fields: Stored) -> RestoreNote:
     return RestoreNote(
-        deployment=str(fields["deployment"]),
-        backup=str(fields["backup"]),
-        options=str(fields["options"]),
-        overwrites=bool(fields["overwrites"]),
-        ended=str(fields["ended"]),
-        counts=counts,
-        functions=tuple(map(str, fields["functions"])),
+        deployment=fields["deployment"].text,
+        backup=fields["backup"].text,
+        options=fields["options"].text,
+        overwrites=fields["overwrites"].flag,
+        ended=fields["ended"].text,
+        counts={server: _counts(one) for server, one in fields["counts"].items()},
+        functions=fields["functions"].texts,
     )
+
+
+def _counts(one: Stored) -> WriteCounts:
+    return WriteCounts(one["commands"].integer, one["writes"].integer, one["removals"].integer, one["lapses"].integer)

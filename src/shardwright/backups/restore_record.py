@@ -10,6 +10,7 @@ from collections.abc import Iterable
 from dataclasses import dataclass
 
 from shardwright.model.backup import BackupSet
+from shardwright.model.stored_json import Stored
 from shardwright.server.replies import printable
 
 FORMAT = 1
@@ -55,9 +56,7 @@ def newest_record(texts: Iterable[str]) -> RestoreRecord | None:
 
 def _read(text: str) -> RestoreRecord | None:
     try:
-        fields = json.loads(text)
-        if fields["format"] != FORMAT:
-            return None
-        return RestoreRecord(str(fields["backup"]), tuple(map(str, fields["shards"])), str(fields["ended"]))
-    except (ValueError, KeyError, TypeError, RecursionError):
+        fields = Stored.parse(text, FORMAT)
+        return RestoreRecord(fields["backup"].text, fields["shards"].texts, fields["ended"].text)
+    except ValueError:
         return None

@@ -1,14 +1,16 @@
 """Which backups stay, and which matter beside the newest whole one. Pure.
 
-Those are newer ones that are torn or partial, and the last one before a loss of keys.
+Those are newer ones that are torn or partial, and the last one before a loss of keys. A place may have thousands of
+sets, so they are judged one at a time, the newest first, and none is kept in memory.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 from math import ceil
 
+from shardwright.backups.manifest import is_torn
 from shardwright.model.backup import BackupSet, ShardSnapshot
 from shardwright.model.backup_owner import Owner
 from shardwright.model.backup_place import Place, cluster_of, place_arguments, time_of
@@ -27,12 +29,21 @@ class ListedSet:
         backup: its manifest; None if the set can't be restored.
         has_manifest: false if the backup was interrupted, or is still running.
         owner: the deployment that its manifest names, also if the set is torn.
+        fault: why it can't be restored, if it has a manifest.
     """
 
     folder: Place
     backup: BackupSet | None
     has_manifest: bool = True
     owner: Owner | None = None
+    fault: str = ""
+
+    @classmethod
+    def of(cls, folder: Place, backup: BackupSet, sizes: Mapping[str, int]) -> ListedSet:
+        """A set whose manifest was read. `sizes` has the bytes of the files that exist."""
+        if is_torn(backup, sizes):
+            return cls(folder, None, owner=backup.owner, fault="a file is missing, or has another size")
+        return cls(folder, backup, owner=backup.owner)
 
     def is_whole_of(self, cluster: str) -> bool:
         """Return whether it has all shards of `cluster`."""
@@ -52,7 +63,7 @@ def _snapshot_keys_in(snapshot: ShardSnapshot, slots: SlotSet) -> int:
     if shared == snapshot.slots:
         return snapshot.counts.keys
     counted = sum(keys for slot, keys in zip(snapshot.slots, snapshot.keys_per_slot, strict=False) if slot in shared)
-    uncounted = snapshot.counts.expiring if snapshot.keys_per_slot else snapshot.counts.keys
+    uncounted = snapshot.counts.expiring if snapshot.slot_counts else snapshot.counts.keys
     return counted + ceil(uncounted * len(shared) / len(snapshot.slots))
 
 
@@ -61,45 +72,54 @@ def emptied(snapshots: Iterable[ShardSnapshot], earlier: BackupSet) -> list[Shar
     return [snapshot for snapshot in snapshots if not snapshot.counts.keys and keys_in(earlier, snapshot.slots)]
 
 
-def before_collapse(newest: BackupSet, earlier: Sequence[ListedSet]) -> list[ListedSet]:
-    """The sets that may hold the only copy of lost data. `earlier` has the newest first.
+class Collapse:
+    """Finds the sets before `newest` that may hold the only copy of lost data.
 
     They have more than twice the keys of every later whole set, or keys of a shard that is empty in all of those.
     """
-    found, most, shards = [], newest.keys, list(newest.shards)
-    for listed in earlier:
-        if listed.backup is None or listed.backup.cluster != newest.cluster:
-            continue
-        lost = emptied(shards, listed.backup)
-        if lost or listed.backup.keys > 2 * most:
-            found.append(listed)
-        if not listed.backup.partial:
-            most = max(most, listed.backup.keys)
-            shards = [snapshot for snapshot in shards if snapshot not in lost]
-    return found
+
+    def __init__(self, newest: BackupSet) -> None:
+        self._cluster, self._most_keys, self._shards = newest.cluster, newest.keys, list(newest.shards)
+
+    def spares(self, listed: ListedSet) -> bool:
+        """Whether this is such a set. Ask once for each set, the newest first."""
+        backup = listed.backup
+        if backup is None or backup.cluster != self._cluster:
+            return False
+        lost = emptied(self._shards, backup)
+        is_spared = bool(lost) or backup.keys > 2 * self._most_keys
+        if not backup.partial:
+            self._most_keys = max(self._most_keys, backup.keys)
+            self._shards = [snapshot for snapshot in self._shards if snapshot not in lost]
+        return is_spared
 
 
-def expired_sets(newest: BackupSet, others: Sequence[ListedSet], keep: int) -> list[ListedSet]:
-    """The sets to delete after the whole backup `newest`, the oldest first. `others` has the newest first.
+class Expiry:
+    """Finds the sets to delete after the whole backup `newest`.
 
     Those are the interrupted ones, and all that are older than the newest `keep` whole ones. A set with a manifest that
-    can't be read stays: it may be good. So do those of `before_collapse`, and those that began after `newest`.
+    can't be read stays: it may be good. So do those that `Collapse` spares, and those that began after `newest`.
     """
-    earlier = [listed for listed in others if time_of(listed.folder.name) <= time_of(newest.name)]
-    spared, expired, whole = before_collapse(newest, earlier), [], 1
-    for listed in earlier:
+
+    def __init__(self, newest: BackupSet, keep: int) -> None:
+        self._newest, self._room, self._collapse = newest, keep - 1, Collapse(newest)
+
+    def ends(self, listed: ListedSet) -> bool:
+        """Whether this is such a set. Ask once for each other set, the newest first."""
+        if time_of(listed.folder.name) > time_of(self._newest.name):
+            return False
         if listed.backup is None:
-            if not listed.has_manifest and cluster_of(listed.folder.name) == newest.cluster:
-                expired.append(listed)
-        elif listed.backup.cluster == newest.cluster:
-            if whole >= keep and listed not in spared:
-                expired.append(listed)
-            whole += not listed.backup.partial
-    return expired[::-1]
+            return not listed.has_manifest and cluster_of(listed.folder.name) == self._newest.cluster
+        if listed.backup.cluster != self._newest.cluster:
+            return False
+        is_spared, has_room = self._collapse.spares(listed), self._room > 0
+        if not listed.backup.partial:
+            self._room -= 1
+        return not has_room and not is_spared
 
 
 def collapse_finding(folder: Place, earlier: BackupSet, newest: BackupSet) -> Finding:
-    """The warning about a set of `before_collapse`, which is in `folder`."""
+    """The warning about a set that `Collapse` spares, which is in `folder`."""
     text = f"this backup has {count(newest.keys, 'key')}, but that of {earlier.made} has {earlier.keys:,}, so it stays"
     if newest.keys and (lost := emptied(newest.shards, earlier)):
         text = f"this backup has no keys in {names_of(lost)}, but that of {earlier.made} has some there, so it stays"
@@ -108,7 +128,7 @@ def collapse_finding(folder: Place, earlier: BackupSet, newest: BackupSet) -> Fi
 
 
 def shrunk_finding(folder: Place, earlier: BackupSet, used: BackupSet) -> Finding:
-    """The warning of a drill or a restore about a set of `before_collapse`, which is in `folder`."""
+    """The warning of a drill or a restore about a set that `Collapse` spares, which is in `folder`."""
     text = f"{used.name} is used, with {count(used.keys, 'key')}; the earlier backup {folder} has {earlier.keys:,}"
     return Finding("backup-keys-collapsed", Severity.WARNING, used.cluster, text, "to use that one, name its folder")
 

@@ -10,8 +10,8 @@ from __future__ import annotations
 import re
 
 from shardwright.errors import Problem
+from shardwright.model.input_limits import PASSWORD_BYTES
 
-MAX_BYTES = 512
 """Maximum password length of Redis and Valkey in bytes (CONFIG_AUTHPASS_MAX_LEN)."""
 MIN_CHARACTERS = 16
 
@@ -57,8 +57,8 @@ def check_password(value: str) -> tuple[Problem, ...]:
         problems.append(("password-control-character", place, "no newline, NUL or other control character"))
     if bad := re.search(r"[\ud800-\udfff]", value):
         problems.append(("password-not-utf8", f"{found}, not UTF-8 at {bad.start()}", "text in UTF-8"))
-    if size > MAX_BYTES:
-        problems.append(("password-long", found, f"at most {MAX_BYTES} bytes"))
+    if size > PASSWORD_BYTES:
+        problems.append(("password-long", found, f"at most {PASSWORD_BYTES} bytes"))
     hint = "make one: openssl rand -base64 32 | tr -d '\\n'"
     if value.endswith(("\n", "\r")):
         hint = "it ends with a line break: store it without one, and save files of variables with Unix line ends"

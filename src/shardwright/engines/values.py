@@ -54,7 +54,7 @@ def bytes_of(text: str) -> int | None:
 
     Stricter than the servers: they read an empty size or a unit alone as 0, which means no limit for `maxmemory`.
     """
-    found = re.fullmatch(r"(\d+)([a-zA-Z]*)", text)
+    found = re.fullmatch(r"0*(\d{1,20})([a-zA-Z]*)", text)
     if found is None or (unit := _UNITS.get(found[2].lower())) is None:
         return None
     size = int(found[1]) * unit

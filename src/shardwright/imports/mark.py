@@ -14,6 +14,7 @@ from dataclasses import dataclass, field
 
 from shardwright.model.option_words import ENVIRONMENT
 from shardwright.model.report import Finding, Severity
+from shardwright.model.stored_json import Stored
 from shardwright.model.wire import Reply
 from shardwright.server.commands import list_library
 from shardwright.server.function_libraries import read_libraries
@@ -93,8 +94,8 @@ def mark_in(reply: Reply) -> ImportMark | None:
     if code is None:
         return None
     try:
-        fields = json.loads(_FIELDS.findall(code)[0])
-        details = {name: str(value) for name, value in fields.get("details", {}).items()}
-        return ImportMark(str(fields["source"]), str(fields["name"]), str(fields.get("state", "")), details)
-    except (IndexError, ValueError, KeyError, AttributeError):
+        fields = Stored.parse(_FIELDS.findall(code)[0])
+        details = fields.get("details", {}).texts_by_name
+        return ImportMark(fields["source"].text, fields["name"].text, fields.get("state", "").text, details)
+    except (IndexError, ValueError):
         return ImportMark("", "an unknown source")

@@ -125,7 +125,7 @@ class ShardSnapshot:
         made: it has all writes from before this time; ISO 8601 in UTC, to the second.
         memory: bytes that the server used.
         databases: how many numbered databases its keys need.
-        keys_per_slot: keys without an expiry in each of `slots`, as the snapshot notes them; empty if it does not.
+        slot_counts: `keys_per_slot` as text, with blanks between them. Few readers need these thousands of numbers.
         checked: how it was checked when it was made.
     """
 
@@ -140,7 +140,7 @@ class ShardSnapshot:
     epoch: int = 0
     memory: int = 0
     databases: int = 1
-    keys_per_slot: tuple[int, ...] = ()
+    slot_counts: str = ""
     checked: SnapshotCheck = SnapshotCheck.ENGINE
 
     @property
@@ -149,9 +149,14 @@ class ShardSnapshot:
         return self.checked is SnapshotCheck.ENGINE
 
     @property
+    def keys_per_slot(self) -> tuple[int, ...]:
+        """Keys without an expiry in each of `slots`, as the snapshot notes them; empty if it does not."""
+        return tuple(map(int, self.slot_counts.split()))
+
+    @property
     def has_foreign_keys(self) -> bool:
         """Whether it is known to have keys outside of its slots."""
-        return bool(self.keys_per_slot) and sum(self.keys_per_slot) < self.counts.keys - self.counts.expiring
+        return bool(self.slot_counts) and sum(self.keys_per_slot) < self.counts.keys - self.counts.expiring
 
     @property
     def most_expiring(self) -> int:
@@ -235,7 +240,7 @@ class BackupSet:
     @property
     def slots_remark(self) -> str:
         """Text to append to the result of a proof that would count the keys of each slot; empty if it can."""
-        if len(self.shards) == 1 or all(shard.keys_per_slot for shard in self.shards):
+        if len(self.shards) == 1 or all(shard.slot_counts for shard in self.shards):
             return ""
         return "; keys were not counted by slot, because the backup has no such counts"
 

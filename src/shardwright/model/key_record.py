@@ -11,6 +11,7 @@ from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, replace
 
 from shardwright.model.slots import SlotSet
+from shardwright.model.stored_json import Stored
 
 FORMAT = 1
 FEWEST_KEYS = 10
@@ -63,15 +64,13 @@ class KeyRecord:
 def read_record(text: str) -> KeyRecord | None:
     """The record in `text`; None if there is none, it is damaged, or has another format."""
     try:
-        fields = json.loads(text)
-        if fields["format"] != FORMAT:
-            return None
+        fields = Stored.parse(text, FORMAT)
         counts = (
-            KeyCount(SlotSet.parse(shard["slots"]), _number(shard["keys"]), _number(shard.get("missed", 0)))
+            KeyCount(shard["slots"].slots, shard["keys"].count, int(shard.get("missed", 0).seconds))
             for shard in fields["shards"]
         )
-        return KeyRecord(_number(fields["written"]), tuple(counts))
-    except (ValueError, TypeError, KeyError, AttributeError, RecursionError):
+        return KeyRecord(int(fields["written"].seconds), tuple(counts))
+    except ValueError:
         return None
 
 
@@ -114,9 +113,3 @@ def _is_close(old: KeyCount, new: KeyCount) -> bool:
     same_shard = (old.slots, old.missed) == (new.slots, new.missed)
     both_small = max(old.keys, new.keys) < FEWEST_KEYS
     return same_shard and (both_small or abs(new.keys - old.keys) <= TOLERANCE * old.keys)
-
-
-def _number(value: object) -> int:
-    if not isinstance(value, int) or not 0 <= value < 2**53:
-        raise ValueError(value)
-    return value

@@ -11,7 +11,8 @@ import re
 from collections.abc import Iterator
 from dataclasses import dataclass, field
 
-MAX_KEY_BYTES = 64 * 1024
+from shardwright.model.input_limits import KEY_BYTES
+
 _PUBLIC_KEY = 6
 _PARTS = (2, 12, 13, 14, 17)
 """Packets that belong to the key before them: signature, trust, user ID, subkey, user attribute."""
@@ -33,8 +34,8 @@ class SigningKeys:
         Raises:
             ValueError: it holds anything but public keys. The text says what.
         """
-        if len(content) > MAX_KEY_BYTES:
-            raise ValueError(f"more than {MAX_KEY_BYTES:,} bytes")
+        if len(content) > KEY_BYTES:
+            raise ValueError(f"more than {KEY_BYTES:,} bytes")
         binary = content if content[:1] >= b"\x80" else b"".join(map(_decoded, _BLOCK.findall(content)))
         fingerprints = []
         for tag, body in _packets(binary):

@@ -1,7 +1,7 @@
 """The ledger: one JSON line for each run in `reports/ledger.jsonl`, with the SHA-256 of the previous line.
 
 Knows files, not clusters; `ledger_chain.py` verifies the ledger. After a crash or on a full disk, the last line may
-lack its newline. The next run moves it to `ledger.torn`, never deletes it, and continues.
+lack its newline. The next run moves it to `ledger.torn`, never deletes it, and continues. A run reads only the last line.
 """
 
 from __future__ import annotations
@@ -28,6 +28,7 @@ LOCK_LIMIT = 10.0
 """Seconds to wait while another run appends, which takes milliseconds."""
 
 _PROBE_BYTES = 1 << 20
+_BLOCK = 64 << 10
 
 
 def make_reports_directory(directory: Path) -> None:
@@ -87,18 +88,11 @@ def append(directory: Path, run: RunRecord, *, lock_limit: float = LOCK_LIMIT) -
         make_reports_directory(directory)
         with _locked(directory / LEDGER, lock_limit) as fd:
             moved = _move_torn_aside(fd, directory)
-            lines = _read(fd).splitlines(keepends=True)
-            previous = digest(lines[-1]) if lines else FIRST
-            text = json_text({"previous": previous, "run": run_json(run)}, separators=(",", ":"))
+            text = json_text({"previous": _last_digest(fd), "run": run_json(run)}, separators=(",", ":"))
             _append_whole(fd, text.encode() + b"\n")
     except OSError as error:
         raise not_writable(directory, error) from error
     return f"the ledger's last line had been cut short; its {moved:,} bytes were moved to {TORN}" if moved else ""
-
-
-def digest(line: bytes) -> str:
-    """The SHA-256 of a line without its newline, in hex. The next line contains it."""
-    return hashlib.sha256(line.removesuffix(b"\n")).hexdigest()
 
 
 @contextmanager
@@ -121,28 +115,46 @@ def _try_lock(fd: int) -> bool:
     return True
 
 
-def _read(fd: int) -> bytes:
-    size = os.fstat(fd).st_size
-    parts: list[bytes] = []
-    while (done := sum(map(len, parts))) < size:
-        part = os.pread(fd, size - done, done)
-        if not part:
-            break
-        parts.append(part)
-    return b"".join(parts)
+def _line_start(fd: int, end: int) -> int:
+    """The offset after the last newline before `end`; 0 if there is none."""
+    while end:
+        start = max(0, end - _BLOCK)
+        if (index := os.pread(fd, end - start, start).rfind(b"\n")) >= 0:
+            return start + index + 1
+        end = start
+    return 0
+
+
+def _blocks(fd: int, start: int, end: int) -> Iterator[bytes]:
+    while start < end and (block := os.pread(fd, min(_BLOCK, end - start), start)):
+        yield block
+        start += len(block)
+
+
+def _last_digest(fd: int) -> str:
+    """The SHA-256 of the last line without its newline, in hex. The next line contains it."""
+    newline = os.fstat(fd).st_size - 1
+    if newline < 0:
+        return FIRST
+    digest = hashlib.sha256()
+    for block in _blocks(fd, _line_start(fd, newline), newline):
+        digest.update(block)
+    return digest.hexdigest()
 
 
 def _move_torn_aside(fd: int, directory: Path) -> int:
     """Copies an unfinished last line to `TORN`, syncs it, and only then cuts it off. Returns its length in bytes."""
-    whole, newline, torn = _read(fd).rpartition(b"\n")
-    if not torn:
+    end = os.fstat(fd).st_size
+    start = _line_start(fd, end)
+    if start == end:
         return 0
     with (directory / TORN).open("ab") as aside:
-        aside.write(torn + b"\n")
+        aside.writelines(_blocks(fd, start, end))
+        aside.write(b"\n")
         aside.flush()
         os.fsync(aside.fileno())
-    os.ftruncate(fd, len(whole) + len(newline))
-    return len(torn)
+    os.ftruncate(fd, start)
+    return end - start
 
 
 def _append_whole(fd: int, data: bytes) -> None:

@@ -1,4 +1,4 @@
-"""Verifies a ledger: each line must contain the SHA-256 of the previous line. Only reads the file.
+"""Verifies a ledger: each line must contain the SHA-256 of the previous line. Reads a line at a time.
 
 This detects lines that were changed, deleted or inserted before the last line. It can't detect a change of the last
 line or missing newest lines: only a copy elsewhere can. A last line without newline is not an error: a run crashed, or
@@ -7,17 +7,24 @@ is writing it now.
 
 from __future__ import annotations
 
-import json
+import hashlib
+import re
+from collections.abc import Iterator
 from dataclasses import dataclass
 from pathlib import Path
+from typing import BinaryIO
 
 from shardwright.errors import ApplyError, ObservationError
+from shardwright.model.stored_json import Stored
 from shardwright.model.wording import count
-from shardwright.report.ledger import FIRST, digest
+from shardwright.report.ledger import FIRST
 
 LISTED = 10
 """Maximum number of broken lines in a message; the rest is counted."""
 _QUOTED = 60
+_PARSED = 1 << 20
+"""Bytes of a line that are kept in memory. A longer line is hashed whole, but only its start is parsed."""
+_START = re.compile(rb'\{"previous":"([0-9a-f]{64})","run":\{')
 
 
 @dataclass(frozen=True, slots=True)
@@ -45,7 +52,8 @@ def verify_ledger(path: Path) -> Verified:
         ApplyError: ``ledger-broken``, with the content and the expected hash of each broken line.
     """
     try:
-        *lines, rest = path.read_bytes().split(b"\n")
+        with path.open("rb") as file:
+            return _verified(path, _lines(file))
     except OSError as error:
         raise ObservationError(
             "ledger-unreadable",
@@ -53,36 +61,68 @@ def verify_ledger(path: Path) -> Verified:
             hint="runs write reports/ledger.jsonl in the directory that they are started in; for another one: "
             "shardwright ledger verify FILE",
         ) from error
-    breaks = _breaks(lines)
-    if breaks:
-        raise _broken(path, len(lines), breaks)
-    return Verified(len(lines), len(rest))
 
 
-def _breaks(lines: list[bytes]) -> list[str]:
-    found = []
+@dataclass(frozen=True, slots=True)
+class _Line:
+    """A line without its newline: its first bytes, its length and SHA-256, and whether it has a newline."""
+
+    start: bytes
+    size: int
+    digest: str
+    is_complete: bool
+
+
+def _lines(file: BinaryIO) -> Iterator[_Line]:
+    while part := file.readline(_PARSED):
+        start = part.removesuffix(b"\n")
+        digest, size = hashlib.sha256(start), len(start)
+        while part and not part.endswith(b"\n"):
+            part = file.readline(_PARSED)
+            content = part.removesuffix(b"\n")
+            digest.update(content)
+            size += len(content)
+        yield _Line(start, size, digest.hexdigest(), is_complete=bool(part))
+
+
+def _verified(path: Path, lines: Iterator[_Line]) -> Verified:
+    runs = incomplete = breaks = 0
+    listed: list[str] = []
     wanted = FIRST
-    for number, line in enumerate(lines, 1):
-        previous = _previous(line)
-        if previous is None:
-            found.append(f'line {number}: found {_quoted(line)}, wanted {{"previous": SHA256, "run": {{...}}}}')
-        elif previous != wanted:
-            before = f"sha256 of line {number - 1}" if number > 1 else "64 zeros of the first line"
-            found.append(f'line {number}: found "previous": "{previous[:64]}", wanted "{wanted}", the {before}')
-        wanted = digest(line)
-    return found
+    for line in lines:
+        if not line.is_complete:
+            incomplete = line.size
+            break
+        runs += 1
+        if fault := _fault(runs, line, wanted):
+            breaks += 1
+            listed = [*listed, fault][:LISTED]
+        wanted = line.digest
+    if breaks:
+        raise _broken(path, runs, breaks, listed)
+    return Verified(runs, incomplete)
 
 
-def _previous(line: bytes) -> str | None:
+def _fault(number: int, line: _Line, wanted: str) -> str:
+    previous = _previous(line)
+    if previous is None:
+        return f'line {number}: found {_quoted(line.start)}, wanted {{"previous": SHA256, "run": {{...}}}}'
+    if previous != wanted:
+        before = f"sha256 of line {number - 1}" if number > 1 else "64 zeros of the first line"
+        return f'line {number}: found "previous": "{previous[:64]}", wanted "{wanted}", the {before}'
+    return ""
+
+
+def _previous(line: _Line) -> str | None:
     """The hash of the previous line that `line` contains; None if no run wrote `line`."""
+    if line.size > len(line.start):
+        found = _START.match(line.start)
+        return found[1].decode() if found else None
     try:
-        values = json.loads(line)
-    except (ValueError, RecursionError):
+        fields = Stored.parse(line.start)
+        return fields["previous"].text if isinstance(fields["run"].value, dict) else None
+    except ValueError:
         return None
-    if not isinstance(values, dict) or not isinstance(values.get("run"), dict):
-        return None
-    previous = values.get("previous")
-    return previous if isinstance(previous, str) else None
 
 
 def _quoted(line: bytes) -> str:
@@ -90,11 +130,11 @@ def _quoted(line: bytes) -> str:
     return repr(text if len(text) <= _QUOTED else text[:_QUOTED] + "...")
 
 
-def _broken(path: Path, lines: int, breaks: list[str]) -> ApplyError:
-    listed = "\n".join(f"  {line}" for line in breaks[:LISTED])
-    more = f"\n  and {count(len(breaks) - LISTED, 'more line', 'more lines')}" if len(breaks) > LISTED else ""
+def _broken(path: Path, lines: int, breaks: int, faults: list[str]) -> ApplyError:
+    listed = "\n".join(f"  {line}" for line in faults)
+    more = f"\n  and {count(breaks - LISTED, 'more line', 'more lines')}" if breaks > LISTED else ""
     return ApplyError(
         "ledger-broken",
-        f"{path}: the chain is broken at {len(breaks)} of {count(lines, 'line')}\n{listed}{more}",
+        f"{path}: the chain is broken at {breaks} of {count(lines, 'line')}\n{listed}{more}",
         hint="an earlier line was changed, removed or inserted: compare the file with a copy of it",
     )

@@ -295,7 +295,7 @@ def test_a_stopped_cache_is_no_bare_host_and_its_deploy_opens_no_backup(project:
     project.local.end()
     manifest = project.newest_set() / "manifest.json"
     manifest.unlink()
-    os.mkfifo(manifest)  # a reader would wait for ever
+    os.mkfifo(manifest)  # a reader would refuse the deploy
     project.job("deploy .")
     assert project.keys() == {}
 

@@ -2,7 +2,11 @@
 
 from __future__ import annotations
 
+import fcntl
 import hashlib
+import signal
+from collections.abc import Iterator
+from contextlib import contextmanager
 from pathlib import Path
 
 from shardwright.backups.manifest import MANIFEST, to_json
@@ -34,3 +38,12 @@ def write_set(
     backup = BackupSet(folder.name, cluster, made, "valkey", "8.1.1", "0.3.0", tuple(shards), {}, (), owner=owner)
     (folder / MANIFEST).write_text(to_json(backup))
     return folder
+
+
+@contextmanager
+def hanging(path: Path) -> Iterator[None]:
+    """Whoever opens this file waits, as on a mount whose server is down."""
+    with path.open("ab") as file:
+        fcntl.fcntl(file, fcntl.F_SETSIG, signal.SIGURG)  # the usual signal would end this process
+        fcntl.fcntl(file, fcntl.F_SETLEASE, fcntl.F_WRLCK)
+        yield

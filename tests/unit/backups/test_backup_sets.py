@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 
 from shardwright.backups.manifest import from_json, to_json
-from shardwright.backups.retention import ListedSet, expired_sets
+from shardwright.backups.retention import Expiry, ListedSet
 from shardwright.model.backup import SnapshotCounts
 from shardwright.model.backup_place import read_place
 from shardwright.model.server_modules import SearchIndexes
@@ -94,9 +94,9 @@ def listed(day: int, kind: str) -> ListedSet:
 )
 def test_what_keep_2_leaves(before: str, after: str) -> None:
     *others, newest = (listed(day, kind) for day, kind in enumerate(before))
-    expired = expired_sets(newest.backup, others[::-1], 2)
+    expired = list(filter(Expiry(newest.backup, 2).ends, others[::-1]))
     assert "".join("." if listed(day, kind) in expired else kind for day, kind in enumerate(before)) == after
 
 
 def test_a_slow_backup_does_not_delete_one_that_began_later() -> None:
-    assert expired_sets(listed(0, "w").backup, [listed(2, "i"), listed(1, "w")], 1) == []
+    assert not any(map(Expiry(listed(0, "w").backup, 1).ends, [listed(2, "i"), listed(1, "w")]))

@@ -10,7 +10,7 @@ from tests.kit.backups.written_sets import write_set
 from shardwright.app.backup.chosen_set import chosen_set
 from shardwright.app.options.parse_request import parse_request
 from shardwright.backups.control.store import open_store
-from shardwright.backups.retention import collapse_finding, expired_sets
+from shardwright.backups.retention import Expiry, collapse_finding
 from shardwright.errors import PlanError
 from shardwright.model.backup_owner import Owner
 from shardwright.model.backup_place import read_place
@@ -74,7 +74,7 @@ def test_a_set_with_few_keys_is_taken_with_a_warning(tmp_path: Path) -> None:
 def test_keep_1_spares_the_last_set_with_the_keys(tmp_path: Path, later: tuple[int, int, int]) -> None:
     older, _, between, _ = write_sets(tmp_path, FULL, FULL, later, later)
     newest, *others = open_store(tmp_path).newest_first()
-    assert [listed.folder for listed in expired_sets(newest.backup, others, 1)] == [older, between]
+    assert [listed.folder for listed in filter(Expiry(newest.backup, 1).ends, others)] == [between, older]
 
 
 def test_the_command_that_deletes_a_spared_set_on_the_hosts_names_the_environment(tmp_path: Path) -> None:

@@ -2,11 +2,10 @@
 
 from __future__ import annotations
 
-import os
 from dataclasses import replace
 from pathlib import Path
 
-from tests.kit.backups.written_sets import THIRDS, write_set
+from tests.kit.backups.written_sets import THIRDS, hanging, write_set
 
 from shardwright.app.backup.last_with_data import BackupWithData, last_with_data
 from shardwright.backups.control.backup_directory import read_set
@@ -40,15 +39,13 @@ def test_without_a_backup_that_has_keys_there_is_none(tmp_path: Path) -> None:
 def test_a_place_that_does_not_answer_is_given_up(tmp_path: Path) -> None:
     write_set(tmp_path, 1, (1, 1, 1))
     manifest = write_set(tmp_path, 2, (1, 1, 1)) / "manifest.json"
-    manifest.unlink()
-    os.mkfifo(manifest)
-    assert last_with_data(tmp_path, Owner("cache"), seconds=0.2) is None
-    manifest.write_text("")  # ends the read
+    with hanging(manifest):
+        assert last_with_data(tmp_path, Owner("cache"), seconds=0.2) is None
 
 
 def test_a_part_of_a_snapshot_is_counted_by_its_slots(tmp_path: Path) -> None:
     backup = read_set(write_set(tmp_path, 1, (7, 0, 0)))
-    counted = replace(backup.shards[0], keys_per_slot=(7, *[0] * 5461))
+    counted = replace(backup.shards[0], slot_counts="7" + " 0" * 5461)
     lasting = replace(backup, shards=(counted,))
     expiring = replace(backup, shards=(replace(counted, counts=SnapshotCounts(8, 1, 0)),))
     first, second = SlotSet.parse("0"), SlotSet.parse("1")

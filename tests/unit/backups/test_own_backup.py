@@ -1,10 +1,9 @@
 """What the standing order makes of its place. Only `NoBackup` lets a deploy start empty, with a consent."""
 
-import os
 from types import SimpleNamespace
 
 import pytest
-from tests.kit.backups.written_sets import write_set
+from tests.kit.backups.written_sets import hanging, write_set
 
 from shardwright.app.backup.owner import owner_of
 from shardwright.app.environment import read
@@ -94,10 +93,7 @@ def test_an_unreadable_set_stops_only_the_deployment_that_has_named_it(tmp_path)
 def test_a_directory_that_hangs_stops_the_run_in_time(tmp_path, monkeypatch):
     session = deploy_in(tmp_path)
     manifest = write_set(tmp_path / "sets", 1, KEYS) / "manifest.json"
-    manifest.unlink()
-    os.mkfifo(manifest)  # opening it waits, as on a mount whose server is down
     monkeypatch.setattr(source, "LISTING_SECONDS", 0.2)
 
-    with pytest.raises(ObservationError, match="gave no answer"):
+    with hanging(manifest), pytest.raises(ObservationError, match="gave no answer"):
         newest_backup(session)
-    manifest.write_text("")  # ends the thread that still waits

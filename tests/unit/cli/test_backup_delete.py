@@ -9,7 +9,7 @@ from click.testing import CliRunner
 
 from shardwright.backups.control.store import open_store
 from shardwright.backups.manifest import to_json
-from shardwright.backups.retention import expired_sets
+from shardwright.backups.retention import Expiry
 from shardwright.frontends.cli import main
 from shardwright.model.backup import BackupSet, ShardSnapshot, SnapshotCounts
 from shardwright.model.slots import ALL_SLOTS
@@ -46,4 +46,4 @@ def test_retention_keeps_a_backup_whose_manifest_it_cannot_read(tmp_path: Path) 
     (unreadable / "manifest.json").write_text('{"format": "of a later version"}')
     backup = BackupSet(newest.name, "cache", "2026-12-22T02:17:35Z", "valkey", "9.1.0", "1", (), {}, ())
     others = [listed for listed in open_store(tmp_path).newest_first() if listed.folder != newest]
-    assert [listed.folder for listed in expired_sets(backup, others, 1)] == [interrupted]
+    assert [listed.folder for listed in filter(Expiry(backup, 1).ends, others)] == [interrupted]

@@ -12,6 +12,7 @@ from pathlib import Path
 import pytest
 import yaml
 from click.testing import CliRunner, Result
+from tests.kit.backups.written_sets import hanging
 
 from shardwright.app.backup.freshness import observe
 from shardwright.app.backup.schedule import scheduled_arguments
@@ -89,10 +90,8 @@ def test_wrong_values_are_rejected() -> None:
 
 
 def test_a_directory_that_hangs_does_not_hang_verify() -> None:
-    os.mkfifo("cache.drill.json")
-    with pytest.raises(ObservationError, match="gave no answer"):
+    with hanging(Path("cache.drill.json")), pytest.raises(ObservationError, match="gave no answer"):
         observe(Owner("cache"), Path.cwd(), seconds=0.1)
-    Path("cache.drill.json").write_text("")
 
 
 def test_a_drill_has_failed_when_it_is_killed_and_not_while_it_runs() -> None:

@@ -80,5 +80,5 @@ def test_a_failover_ends_one_snapshot_and_what_may_be_a_move_ends_all() -> None:
     moved_and_back = (replace(first, epoch=9), second, third)
     for now in (moved, moved_and_back, before[1:]):
         assert still_valid(snapshots, before, now) == {}
-    snapshots["shard-3"] = replace(snapshots["shard-3"], keys_per_slot=(0,) * len(third.slots))
+    snapshots["shard-3"] = replace(snapshots["shard-3"], slot_counts=" ".join("0" * len(third.slots)))
     assert still_valid(snapshots, before, failed_over) == {}

@@ -7,6 +7,7 @@ import json
 import re
 import subprocess
 import sys
+import tracemalloc
 from dataclasses import replace
 from pathlib import Path
 
@@ -39,6 +40,33 @@ def test_each_line_holds_the_sha256_of_the_line_before(tmp_path: Path) -> None:
     wanted = ["0" * 64, *(hashlib.sha256(line).hexdigest() for line in lines[:-1])]
     assert [v["previous"] for v in values] == wanted
     assert verify_ledger(tmp_path / "ledger.jsonl") == Verified(3, 0)
+
+
+def test_memory_does_not_grow_with_the_ledger_or_with_a_line(tmp_path: Path) -> None:
+    previous = "0" * 64
+    with (tmp_path / "ledger.jsonl").open("wb") as file:
+        for length in (*[20_000] * 500, 30_000_000):
+            line = b'{"previous":"%s","run":{"steps":"%s"}}' % (previous.encode(), b"x" * length)
+            file.write(line + b"\n")
+            previous = hashlib.sha256(line).hexdigest()
+        file.write(b"y" * 3_000_000)
+    run = samples.run()
+
+    tracemalloc.start()
+    try:
+        note = append(tmp_path, run)
+        peak_of_append = tracemalloc.get_traced_memory()[1]
+        verified = verify_ledger(tmp_path / "ledger.jsonl")
+        peak_of_verify = tracemalloc.get_traced_memory()[1]
+    finally:
+        tracemalloc.stop()
+
+    assert "3,000,000 bytes were moved" in note
+    assert (tmp_path / "ledger.torn").stat().st_size == 3_000_001
+    assert json.loads((tmp_path / "ledger.jsonl").read_bytes().splitlines()[-1])["previous"] == previous
+    assert verified == Verified(502, 0)
+    assert peak_of_append < 1_000_000
+    assert peak_of_verify < 10_000_000
 
 
 def changed(lines: list[bytes]) -> list[bytes]:

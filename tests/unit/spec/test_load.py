@@ -11,6 +11,7 @@ from pathlib import Path, PurePosixPath
 import pytest
 
 from shardwright.errors import SpecError
+from shardwright.model.input_limits import SPEC_BYTES
 from shardwright.model.secret import Secret
 from shardwright.spec.load import load, load_with_warnings, loads
 from shardwright.spec.model import (
@@ -28,7 +29,6 @@ from shardwright.spec.model import (
 )
 from shardwright.spec.model.max_unavailable import MaxUnavailable
 from shardwright.spec.model.mounts import MountSpec
-from shardwright.spec.text.yaml_lines import MAX_BYTES
 
 HERE = Path(__file__).parent
 REPOSITORY = HERE.parents[2]
@@ -311,7 +311,7 @@ def test_a_fifo_as_password_file_does_not_block(tmp_path: Path) -> None:
         (b"just words", "wrong-type"),
         (b"- a list", "wrong-type"),
         (b"[tool.cluster]\nname = 'x'\n", "yaml-syntax"),
-        (b"a" * (MAX_BYTES + 1), "spec-unreadable"),
+        (b"a" * (SPEC_BYTES + 1), "spec-unreadable"),
     ],
 )
 def test_files_that_hold_no_spec(tmp_path: Path, content: bytes, code: str) -> None:

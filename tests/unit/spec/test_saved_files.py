@@ -1,7 +1,8 @@
-"""Files as people and their tools save them: each works, or the message names the cause. And the stated limits."""
+"""Files as people and their tools save them: each works, or the message names the cause."""
 
 from __future__ import annotations
 
+import re
 import tracemalloc
 from pathlib import Path
 
@@ -10,9 +11,7 @@ import pytest
 from shardwright.app.adopt.cluster import PasswordSource
 from shardwright.errors import SpecError
 from shardwright.model.secret import Secret
-from shardwright.spec.checks import hosts as host_checks
 from shardwright.spec.load import load, loads
-from shardwright.spec.text import yaml_lines
 
 HERE = Path(__file__).parent
 MINIMAL = (HERE / "minimal.yml").read_text()
@@ -158,11 +157,36 @@ def test_a_password_that_may_be_deployed_stays_the_same_and_gets_a_warning(tmp_p
     assert "horse" not in repr(warning)
 
 
-def test_the_page_states_the_limits():
-    page = (HERE.parents[2] / "docs/reference/spec.md").read_text().partition("## Limits")[2]
-    counts = (yaml_lines.MAX_VALUES, yaml_lines.MAX_OTHER_VALUES, yaml_lines.MAX_DEPTH, host_checks.MAX_WRONG_SETTINGS)
-    for count in (*counts, *yaml_lines.MAX_ENTRIES.values(), yaml_lines.MAX_BYTES, yaml_lines.MAX_CHARACTERS):
-        assert f" {count:,}" in page
+@pytest.mark.parametrize(
+    "field",
+    [
+        "paths: {base: PATH}",
+        "ssh: {key: PATH}",
+        "storage: [{use: data, path: PATH}]",
+        "storage: [{use: data, path: /data, server: nfs, export: PATH}]",
+        "mounts: [{target: /data, source: PATH}]",
+        "modules: [{path: PATH}]",
+        "backup: {to: 'rclone:vault:PATH'}",
+        "users: {shop: {role: app, password: {file: PATH}}}",
+    ],
+)
+@pytest.mark.parametrize(
+    ("path", "limit"), [("/a" * 2_048, "at most 4,095"), ("/" + "a" * 256, "at most 255")], ids=["path", "name"]
+)
+def test_a_path_that_no_file_can_have_is_refused(field, path, limit):
+    text = re.sub(rf"(?m)^{field.partition(':')[0]}:.*", "", MINIMAL) + field.replace("PATH", path)
+    assert [problem.code for problem in problems(text) if problem.wanted.startswith(limit)] == ["path-malformed"]
+
+
+def test_a_mistake_in_many_hosts_is_printed_once_and_others_beside_it():
+    hosts = "".join(f"  - {{name: h{n}, address: 192.0.2.{n + 1}, zon: a}}\n" for n in range(11))
+    with pytest.raises(SpecError) as caught:
+        loads(f"name: cache\nengine: valkey\nhosts:\n{hosts}shard: 3\nsecurity: {{open: true}}\n", env={})
+    text = str(caught.value)
+    assert len(caught.value.problems) == 12
+    assert text.count("did you mean zone?") == 1
+    assert "also:   hosts[1].zon (line 5), hosts[2].zon (line 6), hosts[3].zon (line 7) and 7 more" in text
+    assert "did you mean shards?" in text
 
 
 def test_a_long_text_with_many_aliases_is_refused_without_expanding_it():

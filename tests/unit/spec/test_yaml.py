@@ -9,7 +9,8 @@ import yaml as pyyaml
 from hypothesis import assume, given
 from hypothesis import strategies as st
 
-from shardwright.spec.text.yaml_lines import MAX_DEPTH, Document, path_text, read_yaml
+from shardwright.model.input_limits import SPEC_DEPTH
+from shardwright.spec.text.yaml_lines import Document, path_text, read_yaml
 
 SECRET = "hunter2hunter2"
 
@@ -153,8 +154,8 @@ def test_deep_nesting_is_refused(text: str) -> None:
 
 
 def test_the_limit_of_depth_is_where_it_is_said_to_be() -> None:
-    assert read_yaml("[" * MAX_DEPTH + "1" + "]" * MAX_DEPTH).problems == []
-    assert codes(read_yaml("[" * (MAX_DEPTH + 2) + "1" + "]" * (MAX_DEPTH + 2))) == ["yaml-too-deep"]
+    assert read_yaml("[" * SPEC_DEPTH + "1" + "]" * SPEC_DEPTH).problems == []
+    assert codes(read_yaml("[" * (SPEC_DEPTH + 2) + "1" + "]" * (SPEC_DEPTH + 2))) == ["yaml-too-deep"]
 
 
 @pytest.mark.parametrize(

@@ -25,6 +25,7 @@ from shardwright.app.request import Request
 from shardwright.app.session import Session
 from shardwright.errors import Problem, SpecError
 from shardwright.model.auth_state import DEFAULT
+from shardwright.model.input_limits import PASSWORD_FILE_BYTES
 from shardwright.model.login import Login
 from shardwright.model.option_words import for_environment
 from shardwright.model.plan import Plan
@@ -35,7 +36,7 @@ from shardwright.model.security_steps import ChangeTls
 from shardwright.model.wording import count
 from shardwright.platforms.hosts.platform import HostsPlatform
 from shardwright.spec.checks.addresses import PLACEHOLDERS
-from shardwright.spec.checks.security import MAX_FILE, ask_for, password_line
+from shardwright.spec.checks.security import ask_for, password_line
 from shardwright.spec.local_files.regular_files import read_regular
 from shardwright.spec.model import ClusterSpec, Domain, Mode
 from shardwright.spec.values.names import LOCAL
@@ -67,7 +68,7 @@ class PasswordSource:
         if self.file is None:
             return None
         try:
-            return Secret(password_line(read_regular(self.file, MAX_FILE)[0]))
+            return Secret(password_line(read_regular(self.file, PASSWORD_FILE_BYTES)[0]))
         except (OSError, ValueError) as error:
             found = f"{self.file}: {getattr(error, 'strerror', '') or 'not text in UTF-8'}"
             raise _wrong("password-file", found, "a file with one line") from error

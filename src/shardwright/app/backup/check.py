@@ -64,7 +64,7 @@ def _differences(shard: ShardSnapshot, reader: Transport) -> Iterator[str]:
     load, wanted = read_loads(reader, [SEAT])[SEAT], shard.counts.keys - shard.counts.expiring
     if shard.counted and load.keys - load.expiring != wanted:
         yield f"{load.keys - load.expiring:,} keys without a time to live, wanted {wanted:,}"
-    if not shard.keys_per_slot:
+    if not shard.slot_counts:
         return
     for slot, noted, found in zip(shard.slots, shard.keys_per_slot, count_per_slot(reader, shard.slots), strict=False):
         if found != noted:

@@ -15,8 +15,8 @@ from shardwright.backups.control.set_reader import SetReader, open_set
 from shardwright.backups.control.store import Store, newest_set, open_store
 from shardwright.backups.ownership import candidates, likely_own, newest_of_each
 from shardwright.backups.retention import (
+    Collapse,
     ListedSet,
-    before_collapse,
     emptied,
     keys_in,
     lack_of,
@@ -92,7 +92,7 @@ def findings_beside(store: Store, newest: ListedSet, owner: Owner, request: Requ
     _refuse_collapsed(store, newest, request)
     compares = isinstance(newest.folder, Path) and not request.shard  # a remote takes one call for each manifest
     shrunk = _shrunk(store, newest) if compares else []
-    return [*torn[:1], *partial[:1], *shrunk[:1]]
+    return [*torn[:1], *partial[:1], *shrunk]
 
 
 def _only_candidate(store: Store, place: Place, owner: Owner, request: Request) -> ListedSet:
@@ -153,7 +153,7 @@ def _earlier(store: Store, newest: ListedSet) -> Iterator[ListedSet]:
 
 def _shrunk(store: Store, newest: ListedSet) -> list[Finding]:
     assert newest.backup is not None
-    larger = before_collapse(newest.backup, list(_earlier(store, newest)))
+    larger = islice(filter(Collapse(newest.backup).spares, _earlier(store, newest)), 1)
     return [shrunk_finding(listed.folder, listed.backup, newest.backup) for listed in larger if listed.backup]
 
 

@@ -28,7 +28,9 @@ from shardwright.errors import ObservationError, PlanError, ShardwrightError
 from shardwright.model.backup import BackupSet
 from shardwright.model.backup_owner import Owner
 from shardwright.model.backup_place import Place, Remote
+from shardwright.model.input_limits import RECORD_BYTES
 from shardwright.model.report import Finding, Report, Severity
+from shardwright.model.stored_json import Stored, seconds_at
 from shardwright.report.output import json_text
 from shardwright.spec.model import ClusterSpec
 from shardwright.spec.model.backup_schedule import BackupSchedule
@@ -70,13 +72,14 @@ def observe(owner: Owner, directory: Place, seconds: float = SECONDS) -> Freshne
 def _began(backup: BackupSet) -> float:
     """The start of the run, from the backup's name. `made` is its end: the first shard's snapshot is older."""
     named = re.search(r"\d{8}T\d{6}Z", backup.name)
-    return datetime.fromisoformat(named[0] if named else backup.made).timestamp()
+    began = seconds_at(named[0]) if named else None
+    return began or datetime.fromisoformat(backup.made).timestamp()
 
 
 def _read_drill(owner: Owner, store: Store) -> DrillRecord:
     try:
         drills = _read_drills(owner.cluster, store)
-    except (OSError, ValueError, TypeError, KeyError) as error:
+    except (OSError, ValueError) as error:
         return DrillRecord(failure=f"its record {owner.cluster}.drill.json can't be read ({error})")
     for whose, drill in drills:
         if whose is None or owner.matches(whose):
@@ -87,13 +90,12 @@ def _read_drill(owner: Owner, store: Store) -> DrillRecord:
 def _read_drills(cluster: str, store: Store) -> list[tuple[Owner | None, DrillRecord]]:
     """The last drill of each deployment with this name, the latest first. Version 0.4 has one, without an owner."""
     try:
-        latest = dict(json.loads(store.read_record(f"{cluster}.drill.json")))
+        latest = Stored.parse(store.read_record(f"{cluster}.drill.json"))
     except FileNotFoundError:
         return []
     drills = []
-    for found in (latest, *latest.get("others", ())):
-        drill = DrillRecord(float(found["ended"]), float(found["seconds"]), int(found["keys"]), str(found["failure"]))
-        drills.append((read_owner(cluster, found.get("deployment")), drill))
+    for found in (latest, *latest.get("others", [])):
+        drills.append((read_owner(cluster, found.get("deployment", None)), DrillRecord.read(found)))
     return drills
 
 
@@ -103,15 +105,15 @@ def _killed_drills(owner: Owner, directory: Path) -> list[Path]:
     for path in directory.glob(f".{owner.cluster}.drill-*"):
         with suppress(OSError), path.open("rb") as file:
             fcntl.lockf(file, fcntl.LOCK_SH | fcntl.LOCK_NB)
-            if _is_marker_of(owner, file.read()):
+            if _is_marker_of(owner, file.read(RECORD_BYTES)):
                 found.append(path)
     return found
 
 
 def _is_marker_of(owner: Owner, content: bytes) -> bool:
     try:
-        whose = read_owner(owner.cluster, json.loads(content))
-    except (ValueError, TypeError, KeyError):  # its drill has ended, or is one of version 0.4
+        whose = read_owner(owner.cluster, Stored.parse(content))
+    except ValueError:  # its drill has ended, or is one of version 0.4
         return bool(content)
     return whose is None or owner.matches(whose)
 
@@ -188,7 +190,7 @@ def _drill_fields(owner: Owner, drill: DrillRecord) -> dict[str, object]:
 
 def _write_drill(owner: Owner, place: Place, drill: DrillRecord) -> None:
     others = []
-    with suppress(OSError, ValueError, TypeError, KeyError):  # a damaged record is replaced
+    with suppress(OSError, ValueError):  # a damaged record is replaced
         for whose, other in _read_drills(owner.cluster, open_store(place)):
             if whose is not None and not owner.matches(whose):
                 others.append(_drill_fields(whose, other))

@@ -14,6 +14,7 @@ from shardwright.backups.control.store import Store, open_store
 from shardwright.errors import ShardwrightError
 from shardwright.model.backup import BackupSet
 from shardwright.model.backup_place import Place, cluster_of
+from shardwright.model.stored_json import Stored
 from shardwright.whole_files import PUBLIC, write_whole
 
 FORMAT = 1
@@ -60,9 +61,9 @@ def note_loaded(folder: Place, backup: BackupSet) -> str:
 def _read(store: Store, cluster: str) -> dict[str, list[str]]:
     """The names by the digest of their owner; empty if the record is missing or damaged."""
     try:
-        fields = json.loads(store.read_record(_file(cluster)))
-        return {digest: [*map(str, names)] for digest, names in fields["loaded"].items()}
-    except (FileNotFoundError, ValueError, TypeError, KeyError, AttributeError):
+        fields = Stored.parse(store.read_record(_file(cluster)))
+        return {digest: [*names.texts] for digest, names in fields["loaded"].items()}
+    except (FileNotFoundError, ValueError):
         return {}
 
 

@@ -18,16 +18,19 @@ from shardwright.adapters import run_metadata
 from shardwright.app.environment import Environment
 from shardwright.errors import ApplyError, Problem, SpecError
 from shardwright.members.replication.stale_plan import refuse_foreign_plan
+from shardwright.model.input_limits import PLAN_BYTES
 from shardwright.model.option_words import ENVIRONMENT
 from shardwright.model.plan import Plan
 from shardwright.model.price import Price
 from shardwright.model.saved_plan import SavedPlan, digest
+from shardwright.model.stored_json import Stored
 from shardwright.report.plan_text import SCHEMA, plan_json
-from shardwright.spec.local_files.regular_files import read_regular
+from shardwright.spec.local_files.file_access import is_readable_file
+from shardwright.spec.local_files.regular_files import encoding_of, read_regular
 from shardwright.whole_files import PRIVATE, write_whole
 
 KIND = "shardwright-plan"
-MOST_BYTES = 256 << 20
+_CLAIM = f'"{KIND}"'.encode()
 
 
 def write_plan(path: Path, environment: Environment, made: Plan, price: Price, basis: Mapping[str, Any]) -> None:
@@ -54,9 +57,14 @@ def write_plan(path: Path, environment: Environment, made: Plan, price: Price, b
         "basis": basis,
     }
     document["checksum"] = digest(document)
+    text = json.dumps(document, indent=1) + "\n"
+    if len(text) > PLAN_BYTES:
+        found = f"the plan has {len(text):,} bytes, but a saved plan may have at most {PLAN_BYTES:,}"
+        hint = "remove fewer servers at a time, or deploy without a saved plan"
+        raise ApplyError("plan-not-writable", found, hint=hint)
     try:
         path.parent.mkdir(parents=True, exist_ok=True)
-        write_whole(path, json.dumps(document, indent=1) + "\n", PRIVATE)
+        write_whole(path, text, PRIVATE)
     except OSError as error:
         raise ApplyError(
             "plan-not-writable",
@@ -67,11 +75,14 @@ def write_plan(path: Path, environment: Environment, made: Plan, price: Price, b
 
 def is_plan(path: Path) -> bool:
     """Return whether the file claims to be a plan of shardwright, even if it is damaged."""
-    try:
-        raw, _ = read_regular(path, MOST_BYTES)
-    except (OSError, ValueError):
+    if not is_readable_file(path):
         return False
-    return raw.lstrip().startswith(b"{") and f'"{KIND}"'.encode() in raw[:200]
+    try:
+        with path.open("rb") as file:
+            start = file.read(200)
+    except OSError:
+        return False
+    return start.lstrip().startswith(b"{") and _CLAIM in start
 
 
 def read_plan(path: Path) -> SavedPlan:
@@ -81,29 +92,17 @@ def read_plan(path: Path) -> SavedPlan:
         SpecError: ``plan-unreadable``, ``plan-foreign``, ``plan-damaged``, ``plan-schema``.
     """
     try:
-        raw, _ = read_regular(path, MOST_BYTES)
+        raw, _ = read_regular(path, PLAN_BYTES)
     except (OSError, ValueError) as error:
         reason = getattr(error, "strerror", None) or str(error)
         raise _refused(path, "plan-unreadable", reason, "a file that plan --out wrote") from error
+    if encoding_of(raw) == "utf-8" and _CLAIM not in raw:  # a large file of another kind need not be parsed
+        raise _refused(path, "plan-foreign", "no plan of shardwright", "a file that plan --out wrote")
     try:
-        document = json.loads(raw)
-    except (ValueError, RecursionError) as error:
-        foreign = b'"shardwright-plan"' not in raw[:200]
-        code, found = ("plan-foreign", "no JSON") if foreign else ("plan-damaged", f"JSON that ends early: {error}")
-        raise _refused(path, code, found, "a file that plan --out wrote") from error
-    if not isinstance(document, dict) or document.get("kind") != KIND:
-        raise _refused(path, "plan-foreign", "JSON that is no plan of shardwright", "a file that plan --out wrote")
-    if document.get("schema") != SCHEMA:
-        found = f"schema {document.get('schema')}, of shardwright {document.get('tool_version')}"
-        raise _refused(path, "plan-schema", found, f"schema {SCHEMA}, of shardwright {run_metadata.tool_version()}")
-    if document.pop("checksum", "") != digest(document):
-        raise _refused(
-            path, "plan-damaged", "a checksum that does not match the content", "an unchanged file from plan --out"
-        )
-    try:
-        return _saved(document)
-    except (KeyError, TypeError) as error:
-        raise _refused(path, "plan-damaged", f"no {error}", "an unchanged file from plan --out") from error
+        return _saved(path, Stored.parse(raw))
+    except (ValueError, RecursionError) as error:  # the checksum needs more of the stack than the parser
+        code = "plan-damaged" if is_plan(path) else "plan-foreign"
+        raise _refused(path, code, str(error), "an unchanged file from plan --out") from error
 
 
 def load_saved_plan(path: Path, environment: Environment) -> SavedPlan:
@@ -119,16 +118,25 @@ def load_saved_plan(path: Path, environment: Environment) -> SavedPlan:
     return saved
 
 
-def _saved(document: Mapping[str, Any]) -> SavedPlan:
+def _saved(path: Path, document: Stored) -> SavedPlan:
+    if document.get("kind", None).value != KIND:
+        raise _refused(path, "plan-foreign", "no plan of shardwright", "a file that plan --out wrote")
+    schema, version = document["schema"].integer, document["tool_version"].text
+    if schema != SCHEMA:
+        found = f"schema {schema}, of shardwright {version[:60]}"
+        raise _refused(path, "plan-schema", found, f"schema {SCHEMA}, of shardwright {run_metadata.tool_version()}")
+    if document.mapping.pop("checksum", "") != digest(document.mapping):
+        found = "a checksum that does not match the content"
+        raise _refused(path, "plan-damaged", found, "an unchanged file from plan --out")
     return SavedPlan(
-        cluster=str(document["cluster"]),
-        spec_path=str(document["spec"]["path"]),
-        spec_sha256=str(document["spec"]["sha256"]),
-        tool_version=str(document["tool_version"]),
-        made=str(document["made"]),
-        fingerprint=str(document["fingerprint"]),
-        basis=dict(document["basis"]),
-        steps=tuple(str(step["text"]) for phase in document["phases"] for step in phase["steps"]),
+        cluster=document["cluster"].text,
+        spec_path=document["spec"]["path"].text,
+        spec_sha256=document["spec"]["sha256"].text,
+        tool_version=version,
+        made=document["made"].text,
+        fingerprint=document["fingerprint"].text,
+        basis=document["basis"].mapping,
+        steps=tuple(step["text"].text for phase in document["phases"] for step in phase["steps"]),
     )
 
 

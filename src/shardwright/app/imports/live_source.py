@@ -18,10 +18,11 @@ from shardwright.imports.control.source_shards import SourceShards
 from shardwright.imports.source_url import PASSWORD_VARIABLE, SourceUrl, read_url
 from shardwright.model.auth_state import DEFAULT
 from shardwright.model.endpoint import Endpoint
+from shardwright.model.input_limits import PASSWORD_FILE_BYTES
 from shardwright.model.login import Login
 from shardwright.model.option_words import ENVIRONMENT
 from shardwright.model.secret import Secret
-from shardwright.spec.checks.security import MAX_FILE, password_line
+from shardwright.spec.checks.security import password_line
 from shardwright.spec.local_files.regular_files import read_regular
 from shardwright.spec.local_files.vaulted_files import plain_file
 
@@ -80,7 +81,7 @@ def _password_in(file: Path) -> Secret:
     """The error does not name a file that is missing: the name may be the password itself."""
     hint = "name a file with one line, that only its owner can read"
     try:
-        raw, mode = read_regular(file, MAX_FILE)
+        raw, mode = read_regular(file, PASSWORD_FILE_BYTES)
         line = password_line(raw)
     except (OSError, ValueError) as error:
         why = error.strerror if isinstance(error, OSError) else "it is not text"

@@ -9,6 +9,7 @@ from collections.abc import Collection, Iterable
 from shardwright.engines.values import bytes_of
 from shardwright.errors import OptionError, Problem, SpecError
 from shardwright.model.hazard_kind import HazardKind
+from shardwright.model.input_limits import DIGITS, PATTERN_CHARACTERS
 
 CONSENTS = frozenset(kind.value for kind in HazardKind)
 _SWITCHES = {
@@ -16,7 +17,6 @@ _SWITCHES = {
     **dict.fromkeys(("no", "false", "off", "0", "n"), False),
 }
 _WANTED = "a size per second, such as 50mb, 512kb or 1gb"
-LONGEST_PATTERN = 1_000
 _PATTERN = re.compile(r"(?:\\.|\[(?:\\.|[^]\\])+\]|[^[\\])*")
 
 
@@ -92,8 +92,8 @@ def read_pattern(name: str, value: object) -> str:
         found, remedy = f"the {type(value).__name__} {str(value)[:60]}", "give one pattern at a time, as a text"
     elif not (text := str(value)):  # an unset variable of the shell must not mean all keys
         found, remedy = "empty", "for all keys, write '*'"
-    elif len(text) > LONGEST_PATTERN:
-        found, remedy = f"longer than {LONGEST_PATTERN:,} characters", "write * for a part of the name"
+    elif len(text) > PATTERN_CHARACTERS:
+        found, remedy = f"longer than {PATTERN_CHARACTERS:,} characters", "write * for a part of the name"
     elif not text.isprintable():
         found, remedy = f"{text[:60]!r}, which is not printable", "write ? for each such byte"
     elif not _PATTERN.fullmatch(text):
@@ -103,6 +103,11 @@ def read_pattern(name: str, value: object) -> str:
     raise OptionError("option-refused", f"{name} is {found}, wanted a pattern such as 'user:*'", hint=remedy)
 
 
+def is_count(text: str) -> bool:
+    """Whether the text is a whole number without a sign, within the limit."""
+    return text.isascii() and text.isdecimal() and len(text) <= DIGITS
+
+
 def read_seconds(name: str, value: object) -> int:
     """Convert the value of `name` to whole seconds.
 
@@ -110,7 +115,7 @@ def read_seconds(name: str, value: object) -> int:
         SpecError: ``seconds-unreadable``.
     """
     text = str(value).strip()
-    if not (text.isascii() and text.isdecimal()):
-        wanted = "a whole number of seconds, 0 or more"
+    if not is_count(text):
+        wanted = f"a whole number of seconds, 0 or more, of at most {DIGITS} digits"
         raise SpecError([Problem("seconds-unreadable", "", repr(text[:60]), wanted)], file=name)
     return int(text)

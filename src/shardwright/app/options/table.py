@@ -11,12 +11,20 @@ from dataclasses import dataclass, fields
 from pathlib import Path
 from typing import Any, Literal
 
-from shardwright.app.options.run_options import read_bandwidth, read_consents, read_pattern, read_seconds, read_switch
+from shardwright.app.options.run_options import (
+    is_count,
+    read_bandwidth,
+    read_consents,
+    read_pattern,
+    read_seconds,
+    read_switch,
+)
 from shardwright.app.request import Into, Request
 from shardwright.errors import OptionError
 from shardwright.imports.source_url import PASSWORD_VARIABLE
 from shardwright.model.backup_place import Place, Remote, is_remote, read_remote, require_directory
 from shardwright.model.drill import DrillKind
+from shardwright.model.input_limits import DIGITS, path_excess
 
 
 @dataclass(frozen=True, slots=True)
@@ -88,6 +96,8 @@ def _text(_: str, value: object) -> str:
 def _path(name: str, value: object) -> Path:
     if not str(value):  # an unset variable of the shell; the working directory was hardly meant
         raise OptionError("option-refused", f"{name} is empty, wanted a path", hint=f"--data {name}=PATH")
+    if excess := path_excess(str(value)):
+        raise OptionError("option-refused", f"{name} is {excess[0]}, wanted {excess[1]}", hint=f"--data {name}=PATH")
     return Path(str(value)).expanduser()
 
 
@@ -135,8 +145,9 @@ def _bandwidth(_: str, value: object) -> float:
 
 def _keep(name: str, value: object) -> int:
     text = str(value)
-    if not (text.isascii() and text.isdecimal()):
-        raise OptionError("keep-invalid", f"{name} is {text!r}, wanted a number", hint=f"--data {name}=1")
+    if not is_count(text):
+        found = f"{name} is {text[:60]!r}, wanted a number of at most {DIGITS} digits"
+        raise OptionError("keep-invalid", found, hint=f"--data {name}=1")
     return int(text)
 
 

@@ -10,6 +10,7 @@ from difflib import get_close_matches
 from pathlib import Path
 
 from shardwright.errors import Problem, SpecError
+from shardwright.model.input_limits import SPEC_BYTES
 from shardwright.spec.local_files.file_access import ACCESS_HINT, denial
 from shardwright.spec.local_files.regular_files import read_regular
 from shardwright.spec.values.names import nearest
@@ -17,7 +18,6 @@ from shardwright.spec.values.names import nearest
 PLACE = Path("inventories")
 USUAL = "local"
 """The environment that is used if the user names none."""
-_LARGEST_SPEC = 1 << 20
 
 
 def environment_names() -> list[str]:
@@ -121,7 +121,7 @@ def _specs_here() -> list[str]:
     specs = []
     for file in sorted([*Path().glob("*.yml"), *Path().glob("*.yaml")]):
         try:
-            content, _ = read_regular(file, _LARGEST_SPEC)
+            content, _ = read_regular(file, SPEC_BYTES)
         except OSError:
             continue
         fields = re.findall(rb"(?m)^(\w+):", content)

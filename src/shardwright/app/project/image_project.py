@@ -14,7 +14,9 @@ from pathlib import Path
 
 from shardwright.errors import ApplyError
 from shardwright.model.backup_place import cluster_of
+from shardwright.model.input_limits import IMAGE_FILE_BYTES, SPEC_BYTES
 from shardwright.model.wording import count, listed
+from shardwright.spec.local_files.regular_files import read_regular
 
 _MADE_BY_PROGRAMS = ("__pycache__", "reports")
 _SPEC_KEYS = (r"(?m)^name:", r"(?m)^(hosts|platform|kubernetes|engine|backup):")
@@ -96,7 +98,8 @@ def _is_spec(file: Path) -> bool:
         return False
     if file.name == "cluster.yml":
         return True
-    text = _read(file).decode("utf-8", "replace") if os.access(file, os.R_OK) else ""
+    may_be_spec = os.access(file, os.R_OK) and file.stat().st_size <= SPEC_BYTES
+    text = _read(file).decode("utf-8", "replace") if may_be_spec else ""
     return all(re.search(keys, text) for keys in _SPEC_KEYS)
 
 
@@ -135,6 +138,7 @@ def _why_private(file: Path, top: Path, passwords: set[Path]) -> str:
 
 def _read(file: Path) -> bytes:
     try:
-        return file.read_bytes()
+        return read_regular(file, IMAGE_FILE_BYTES)[0]
     except OSError as error:
-        raise ApplyError("image-source-missing", f"{file}: {error.strerror}", hint="make it readable") from None
+        hint = "make it readable, or move it away"
+        raise ApplyError("image-source-missing", f"{file}: {error.strerror}", hint=hint) from None

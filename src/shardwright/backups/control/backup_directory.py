@@ -5,20 +5,22 @@ from __future__ import annotations
 import glob
 import hashlib
 import os
+import re
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager, suppress
 from functools import cached_property
 from pathlib import Path
 from typing import BinaryIO
 
-from shardwright.backups.manifest import GIT_IGNORE, MANIFEST, from_json, is_file_of_set, is_torn
+from shardwright.backups.manifest import GIT_IGNORE, MANIFEST, from_json, is_file_of_set
 from shardwright.backups.ownership import is_named_by
 from shardwright.backups.retention import ListedSet
 from shardwright.errors import ApplyError, ObservationError, PlanError
 from shardwright.model.backup import BackupSet
 from shardwright.model.backup_owner import Owner
-from shardwright.model.backup_place import Place, cluster_of, place_arguments
+from shardwright.model.backup_place import Place, cluster_of, place_arguments, time_of
 from shardwright.ports import Clock
+from shardwright.spec.local_files.regular_files import read_stored
 
 NOT_WRITTEN = "backup-not-written"
 HASHED = 1 << 20
@@ -79,12 +81,18 @@ def read_set(folder: Path, origin: Place | None = None) -> BackupSet:
         PlanError: ``backup-incomplete``: there is no manifest, or it can't be read.
     """
     try:
-        return from_json((folder / MANIFEST).read_text("utf-8"))
+        return from_json(read_stored(folder / MANIFEST))
     except (OSError, ValueError) as error:
-        why = f"no {MANIFEST}" if isinstance(error, FileNotFoundError) else f"{MANIFEST}: {error}"
+        why = _fault(error)
         around = origin.parent if origin else _with_sets(folder)
         hint = f"choose a complete one: shardwright backup list {place_arguments(around)}"
         raise PlanError("backup-incomplete", f"{origin or folder} is no complete backup ({why})", hint=hint) from error
+
+
+def _fault(error: OSError | ValueError) -> str:
+    if isinstance(error, FileNotFoundError):
+        return f"no {MANIFEST}"
+    return f"{MANIFEST}: {error.strerror if isinstance(error, OSError) else error}"
 
 
 def _with_sets(folder: Path) -> Path:
@@ -144,19 +152,24 @@ class DirectoryStore:
         return False
 
     def newest_first(self, cluster: str = "") -> Iterator[ListedSet]:  # noqa: ARG002
-        """See `Store.newest_first`. Folders that can't be restored come first."""
-        return reversed(self._oldest_first)
+        """See `Store.newest_first`."""
+        return (_listed(self._directory / name) for name in self._names)
 
     @cached_property
-    def _oldest_first(self) -> list[ListedSet]:
+    def _names(self) -> list[str]:
         try:
-            found = [_listed(entry) for entry in self._directory.iterdir() if entry.is_dir()]
+            with os.scandir(os.path.join(self._directory, ".")) as entries:  # the dot needs the right to enter it
+                names = [entry.name for entry in entries if _may_be_folder(entry)]
         except OSError as error:
             text = f"{self._directory} can't be read: {error.strerror}"
             hint = "give the directory that you named with --to"
             raise ObservationError("backups-unreadable", text, hint=hint) from error
-        found.sort(key=lambda one: (one.backup is None, one.backup.made if one.backup else "", one.folder.name))
-        return found
+        return sorted(names, key=lambda name: (time_of(name) or self._time_in_manifest(name), name), reverse=True)
+
+    def _time_in_manifest(self, name: str) -> str:
+        """For a folder that the user has renamed: when its set was made, written as in a name."""
+        backup = _listed(self._directory / name).backup
+        return "" if backup is None else re.sub("[-:]", "", backup.made)
 
     @contextmanager
     def fetched(self, name: str) -> Iterator[Path]:
@@ -165,7 +178,7 @@ class DirectoryStore:
 
     def read_record(self, name: str) -> bytes:
         """See `Store.read_record`."""
-        return (self._directory / name).read_bytes()
+        return read_stored(self._directory / name)
 
     def delete(self, names: Sequence[str]) -> None:
         """See `Store.delete`."""
@@ -173,16 +186,25 @@ class DirectoryStore:
             delete_set(self._directory / name)
 
 
+def _may_be_folder(entry: os.DirEntry[str]) -> bool:
+    try:
+        return entry.is_dir()
+    except OSError:  # a link to a place that this user can't enter, or to itself
+        return True
+
+
 def _listed(folder: Path) -> ListedSet:
     try:
-        backup = read_set(folder)
-    except PlanError as error:  # a manifest that this user can't read is still a manifest
-        return ListedSet(folder, None, has_manifest=not isinstance(error.__cause__, FileNotFoundError))
+        backup = from_json(read_stored(folder / MANIFEST))
+    except FileNotFoundError:
+        return ListedSet(folder, None, has_manifest=False)
+    except (OSError, ValueError) as error:  # a manifest that this user can't read is still a manifest
+        return ListedSet(folder, None, fault=_fault(error))
     sizes = {}
     for file in (*(shard.file for shard in backup.shards), *backup.files):
         with suppress(OSError):
-            sizes[file] = (folder / file).stat().st_size
-    return ListedSet(folder, None if is_torn(backup, sizes) else backup, owner=backup.owner)
+            sizes[file] = os.stat(os.path.join(folder, file)).st_size
+    return ListedSet.of(folder, backup, sizes)
 
 
 def interrupted_set(directory: Path, owner: Owner) -> Path | None:

@@ -90,11 +90,11 @@ class ShardCopier:
                         sha256, contents = self.writer.store(name, plain, context.clock), result()
                     counts, per_slot, checked = (
                         contents.counts,
-                        contents.keys_per_slot(shard.slots),
+                        contents.slot_counts(shard.slots),
                         SnapshotCheck.ENGINE,
                     )
                 else:
-                    counts, per_slot = self._estimate(step, before), ()
+                    counts, per_slot = self._estimate(step, before), ""
                     with self.checks.using():
                         checked = self._check_unreadable(step, snapshot)
                         sha256 = self.writer.store(name, plain, context.clock)

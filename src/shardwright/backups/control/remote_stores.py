@@ -25,7 +25,7 @@ from shardwright.adapters.scratch import ScratchDirectory
 from shardwright.backups.control import programs
 from shardwright.backups.control.backup_directory import create_file
 from shardwright.backups.control.set_reader import HEAD, DistantSnapshots
-from shardwright.backups.manifest import MANIFEST, from_json, is_file_of_set, is_torn
+from shardwright.backups.manifest import MANIFEST, from_json, is_file_of_set
 from shardwright.backups.retention import ListedSet
 from shardwright.errors import ApplyError, ObservationError, PlanError
 from shardwright.model.backup_place import (
@@ -38,6 +38,7 @@ from shardwright.model.backup_place import (
     secrets_in,
     time_of,
 )
+from shardwright.model.input_limits import RECORD_BYTES
 from shardwright.model.masking import hide, is_secret_name
 from shardwright.model.progress import Progress, no_progress
 from shardwright.model.wording import duration, size
@@ -49,6 +50,8 @@ LOCK_SECONDS = 600.0
 """How long restic waits for the lock of another client. Its own ``--retry-lock`` needs version 0.16."""
 AT_ONCE = 4
 """Files that a host sends at a time. sshd allows ten sessions on a connection."""
+REMEMBERED = 200
+"""Manifests that stay in memory, because each takes a call. They are the first that are read, which are the newest."""
 _LOCKED = "repository is already locked"
 _NO_DIRECTORY = "directory not found"
 _MORE_SPACE = "set TMPDIR to a directory with more free space"
@@ -133,14 +136,43 @@ class RemoteStore(ABC):
         folder, sizes = self._place / name, self._sizes[name]
         if MANIFEST not in sizes:
             return ListedSet(folder, None, has_manifest=False)
-        if name not in self._manifests:
-            with self._reading():
-                self._manifests[name] = self._read(name, MANIFEST)
         try:
-            backup = from_json(self._manifests[name].decode())
-        except ValueError:
-            return ListedSet(folder, None)
-        return ListedSet(folder, None if is_torn(backup, sizes) else backup, owner=backup.owner)
+            return ListedSet.of(folder, from_json(self._manifest(name)), sizes)
+        except ValueError as error:
+            return ListedSet(folder, None, fault=f"{MANIFEST}: {error}")
+
+    def _manifest(self, name: str) -> bytes:
+        """Raises `ValueError` if this one manifest can't be had, and ``backups-unreadable`` if the place is at fault."""
+        if name in self._manifests:
+            return self._manifests[name]
+        if self._sizes[name][MANIFEST] > RECORD_BYTES:
+            raise ValueError(f"more than {RECORD_BYTES:,} bytes")
+        try:
+            text = self._read_manifest(name)
+        except ObservationError:
+            if not self._gives_other_manifest(name):
+                raise
+            # The place answers now. Only if this one fails again was it no short outage, which must not pass over a set.
+            try:
+                text = self._read_manifest(name)
+            except ObservationError as error:
+                raise ValueError(error.message) from None
+        if len(self._manifests) < REMEMBERED:
+            self._manifests[name] = text
+        return text
+
+    def _read_manifest(self, name: str) -> bytes:
+        with self._reading():
+            return self._read(name, MANIFEST)
+
+    def _gives_other_manifest(self, failed: str) -> bool:
+        """Ask for two others at most: one that was read before, or the oldest; and the one in the middle."""
+        names = sorted(name for name, sizes in self._sizes.items() if MANIFEST in sizes and name != failed)
+        for name in dict.fromkeys([*self._manifests, *names][:1] + names[len(names) // 2 :][:1]):
+            with suppress(ObservationError):
+                self._read_manifest(name)
+                return True
+        return False
 
     @contextmanager
     def fetched(self, name: str) -> Iterator[Path]:
@@ -179,10 +211,10 @@ class RemoteStore(ABC):
 
     def _has_our_manifest(self, name: str) -> bool:
         """Even if files are missing, as after an interrupted deletion."""
-        if not self._listed(name).has_manifest:
+        if MANIFEST not in self._sizes[name]:
             return False
         try:
-            from_json(self._manifests[name].decode())
+            from_json(self._manifest(name))
         except ValueError:
             return False
         return True

@@ -18,6 +18,7 @@ from shardwright.errors import ApplyError, PlanError
 from shardwright.model.backup import BackupSet, ShardSnapshot
 from shardwright.model.backup_place import Place, place_arguments
 from shardwright.model.hazard_kind import HazardKind
+from shardwright.spec.local_files.regular_files import read_stored
 
 HEAD = 256
 """Bytes at the start of a snapshot that have its format, and the time when it was saved."""
@@ -207,7 +208,7 @@ def _damaged(folder: Place, found: str, *, others: bool = False) -> PlanError:
 
 
 def _signed(folder: Place, files: Path, signers: Path) -> BackupSet:
-    text = (files / MANIFEST).read_bytes()
+    text = read_stored(files / MANIFEST)
     try:
         programs.verify(text, files / SIGNATURE, signers)
     except ApplyError as error:
@@ -216,4 +217,4 @@ def _signed(folder: Place, files: Path, signers: Path) -> BackupSet:
         )
         found = f"{folder} has no valid signature from a key in {signers}: {error.message}"
         raise PlanError("backup-unsigned", found, hint=hint) from error
-    return from_json(text.decode())
+    return from_json(text)

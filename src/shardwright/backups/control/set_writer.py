@@ -16,6 +16,7 @@ from shardwright.backups.manifest import ENCRYPTED, MANIFEST, SIGNATURE, note_fr
 from shardwright.errors import ApplyError
 from shardwright.model.backup import BackupSet, ShardSnapshot
 from shardwright.ports import Clock
+from shardwright.spec.local_files.regular_files import read_stored
 
 
 @dataclass(frozen=True, slots=True)
@@ -89,7 +90,7 @@ class SetWriter:
     def noted(self, name: str, ownership: str) -> ShardSnapshot | None:
         """Return the snapshot of a shard, if an earlier run has completed it with the same owners and keys."""
         try:
-            shard, basis = note_from_json((self.folder / f".{name}.done").read_text("utf-8"))
+            shard, basis = note_from_json(read_stored(self.folder / f".{name}.done"))
             fits = basis == self._basis(ownership) and checksum(self.folder / shard.file) == shard.sha256
         except (OSError, ValueError):
             return None

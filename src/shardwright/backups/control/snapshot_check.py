@@ -33,11 +33,11 @@ class SnapshotContents:
     counts: SnapshotCounts
     lasting: Counter[int]
 
-    def keys_per_slot(self, slots: SlotSet) -> tuple[int, ...]:
-        """See `ShardSnapshot.keys_per_slot`. The notes count only if they add up to the keys that the check has read."""
+    def slot_counts(self, slots: SlotSet) -> str:
+        """See `ShardSnapshot.slot_counts`. The notes count only if they add up to the keys that the check has read."""
         if self.lasting.total() != self.counts.keys - self.counts.expiring:
-            return ()
-        return tuple(self.lasting[slot] for slot in slots)
+            return ""
+        return " ".join(str(self.lasting[slot]) for slot in slots)
 
 
 def check_snapshot(program: Path, file: Path) -> SnapshotCounts:

@@ -6,6 +6,7 @@ import threading
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from concurrent.futures import Future
 from contextlib import AbstractContextManager
+from itertools import takewhile
 from pathlib import Path
 from typing import Protocol, TypeVar
 
@@ -21,7 +22,7 @@ _Result = TypeVar("_Result")
 
 
 class Store(Protocol):
-    """A place with sets, or one set. It is listed once, however often it is asked.
+    """A place with sets, or one set. Its names are listed once, however often it is asked.
 
     Methods raise ``backups-unreadable`` and ``backup-program-missing``.
     """
@@ -33,7 +34,10 @@ class Store(Protocol):
         """Return whether the place is known not to exist, and the first backup would create it."""
 
     def newest_first(self, cluster: str = "") -> Iterator[ListedSet]:
-        """Yield the sets. A remote reads each manifest only when it is due, and may skip those not of `cluster`."""
+        """Yield the sets, by the times in their names. A remote may skip those not of `cluster`.
+
+        Each manifest is read only when it is due. One that can't be read concerns only its own set.
+        """
 
     def fetched(self, name: str) -> AbstractContextManager[Path]:
         """Provide a folder on this machine with the files of a set. An empty `name` is the place itself."""
@@ -100,13 +104,12 @@ def delete_backup(folder: Place, progress: Progress = no_progress) -> None:
         ShardwrightError: ``backup-newest``, or see `Store`.
     """
     store = open_store(folder.parent, progress=progress)
-    rows = list(store.newest_first())
-    index = next((n for n, listed in enumerate(rows) if listed.folder.name == folder.name), None)
-    backup = None if index is None else rows[index].backup
+    backup = next((listed.backup for listed in store.newest_first() if listed.folder.name == folder.name), None)
     if backup is not None and not backup.partial:
-        newer = [listed for listed in rows[:index] if listed.is_whole_of(backup.cluster)]
-        if backup.owner is not None:
-            newer = [listed for listed in newer if listed.owner is not None and backup.owner.matches(listed.owner)]
+        rows = takewhile(lambda listed: listed.folder.name != folder.name, store.newest_first())
+        newer = (listed for listed in rows if listed.is_whole_of(backup.cluster))
+        if (owner := backup.owner) is not None:
+            newer = (listed for listed in newer if listed.owner is not None and owner.matches(listed.owner))
         if not any(_is_good(store, listed) for listed in newer):
             text = f"{backup.cluster} has no newer good backup than {folder}"
             text += f", which is of {backup.owner}" if backup.owner else ""

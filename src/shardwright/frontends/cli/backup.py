@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import sys
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from contextlib import closing, contextmanager
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
@@ -131,16 +131,30 @@ def list_backups(directory: Place | None, environment: str | None, as_json: bool
         from shardwright.app.backup.schedule import schedule_of
 
         directory = schedule_of(load_environment(environment, passwords=False)).place
-    found = [*open_store(_reachable(directory, environment)).newest_first()][::-1]
-    found.sort(key=lambda listed: listed.backup is not None)
+    # Of each set, only its row is kept. Those that can't be restored come first.
+    row: Callable[[ListedSet], object] = _row if as_json else _line
+    broken: list[object] = []
+    usable: list[object] = []
+    for listed in open_store(_reachable(directory, environment)).newest_first():
+        (broken if listed.backup is None else usable).append(row(listed))
+    rows = [*reversed(broken), *reversed(usable)]
     if as_json:
-        echo_json({"backups": [_fields(listed.folder, listed.backup) for listed in found]})
+        echo_json({"backups": rows})
         return
-    if not found:
+    if not rows:
         echo(f"{directory} has no backups; make one: shardwright backup create ENVIRONMENT --to {directory}", err=True)
-    for listed in found:
-        owner = f"  of {listed.owner}" if listed.owner else ""
-        echo(f"{listed.folder}  {_summary(listed)}{owner}")
+    for line in rows:
+        echo(str(line))
+
+
+def _line(listed: ListedSet) -> str:
+    owner = f"  of {listed.owner}" if listed.owner else ""
+    return f"{listed.folder}  {_summary(listed)}{owner}"
+
+
+def _row(listed: ListedSet) -> dict[str, object]:
+    fields = _fields(listed.folder, listed.backup)
+    return fields | {"fault": listed.fault} if listed.fault else fields
 
 
 def _fields(folder: object, backup: BackupSet | None) -> dict[str, object]:
@@ -161,7 +175,7 @@ def _summary(listed: ListedSet) -> str:
     from shardwright.model.wording import count, size
 
     if (backup := listed.backup) is None:
-        return "incomplete: it can't be restored"
+        return "incomplete: it can't be restored" + (f" ({listed.fault})" if listed.fault else "")
     text = f"{backup.made}  {count(backup.keys, 'key')}, {size(backup.size)}{backup.check_remark}"
     return f"{text}  partial: {lack_of(backup)}" if backup.partial else text
 

@@ -16,6 +16,7 @@ from pydantic import BeforeValidator, TypeAdapter, ValidationError
 from pydantic.fields import FieldInfo
 
 from shardwright.errors import Problem, SpecError
+from shardwright.model.input_limits import LISTED_SERVERS, UNKNOWN_NAMES
 from shardwright.model.secret import Secret
 from shardwright.spec.model import Mode, Platform
 from shardwright.spec.schema.document import (
@@ -27,7 +28,7 @@ from shardwright.spec.schema.document import (
 )
 from shardwright.spec.schema.field_hints import hint_for
 from shardwright.spec.schema.section import Section, as_meant
-from shardwright.spec.schema.sections import fields_at, place_of, sections
+from shardwright.spec.schema.sections import Place, fields_at, place_of, sections
 from shardwright.spec.schema.security import UserSection
 from shardwright.spec.schema.storage import MountSection, StorageSection
 from shardwright.spec.schema.value_hints import example_line, meant_line
@@ -51,6 +52,8 @@ _WANTED = {
     "model_type": "a map",
     "model_attributes_type": "a map",
 }
+_LONGEST_FIELD = 200
+"""No field of ours or of another tool has a longer name."""
 S = TypeVar("S", bound=Section)
 FindHosts = Callable[[InventorySection, SshSection], list[dict[str, Any]]]
 """Returns the hosts of an inventory as entries of a list of `hosts`, or raises a `SpecError`.
@@ -72,6 +75,7 @@ class Draft:
     `counted_by_inventory` has the names of those whose `instances` or `ports` the inventory sets.
     `group_addresses` has the addresses of each group that `firewall` names, by its item there.
     `dns_names` has the names that were replaced by their addresses, by the index of the host and the field.
+    `name_hints` has the hint for each unknown field so far, by its section and name.
     `offline` is set if the spec is only validated. `unread_hosts` is then the section of an inventory that was not
     read, and `unchecked` says what else was left out.
     """
@@ -90,6 +94,7 @@ class Draft:
     dns_names: dict[tuple[int, str], str] = field(default_factory=dict)
     denials: tuple[str, ...] = ()
     sudo_passwords: dict[str, Secret | None] = field(default_factory=dict)
+    name_hints: dict[tuple[Place, str], str] = field(default_factory=dict)
     offline: bool = False
     unread_hosts: InventorySection | None = None
     unchecked: list[str] = field(default_factory=list)
@@ -271,6 +276,11 @@ def _items(made: Draft, name: str, value: list[object]) -> None:
         except ValidationError as error:
             _report(made, (name, n), error)
     if name == "hosts":
+        # Later checks go through each server.
+        if (servers := sum(len(host.ports) or host.instances for _, host in items)) > LISTED_SERVERS:
+            wanted, hint = f"at most {LISTED_SERVERS:,}, also with those that leave", "lower instances"
+            made.refuse("too-many-nodes", (name,), f"{servers:,} servers", wanted, hint, key=True)
+            return
         made.hosts, made.hosts_complete = items, len(items) == len(value)
     else:
         made.sections[name] = [item for _, item in items]
@@ -314,11 +324,12 @@ def _report(made: Draft, at: Path, error: ValidationError) -> None:
     for detail in error.errors(include_url=False, include_input=False):
         path = (*at, *(p for p in detail["loc"] if p != "[key]"))
         kind, context = detail["type"], detail.get("ctx", {})
-        value = _value_at(made.document.data, path)
-        meant = meant_line(path, value)
         if kind == "extra_forbidden":
             _unknown(made, path)
-        elif kind == "missing":
+            continue
+        value = _value_at(made.document.data, path)
+        meant = meant_line(path, value)
+        if kind == "missing":
             made.refuse("field-missing", path, "nothing", _description(path) or "a value", _add_hint(path))
         elif "wanted" in context:
             made.refuse(kind, path, context["found"], context["wanted"], meant or context["hint"])
@@ -337,7 +348,9 @@ def _unknown(made: Draft, path: Path) -> None:
     key, place = str(path[-1]), place_of(path[:-1])
     # Unknown fields of the top level are reported before `platform` is validated.
     in_pods = _value_at(made.document.data, ("platform",)) == Platform.KUBERNETES or made.given("kubernetes")
-    hint = hint_for(place, key, in_pods=in_pods) or "remove it"
+    if (place, key) not in made.name_hints and len(made.name_hints) < UNKNOWN_NAMES:
+        made.name_hints[place, key] = hint_for(place, key[:_LONGEST_FIELD], in_pods=in_pods) or "remove it"
+    hint = made.name_hints.get((place, key), "")
     made.refuse("unknown-key", path, key_shown(path[:-1], key), "one of " + ", ".join(fields_at(place)), hint, key=True)
 
 

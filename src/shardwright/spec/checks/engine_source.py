@@ -6,19 +6,19 @@ it. `platforms.hosts.bundle` verifies the archive later, and reports one that is
 
 from __future__ import annotations
 
-import json
 import tarfile
 import zlib
 from pathlib import Path, PurePosixPath
 
 from shardwright.engines import engine_of
+from shardwright.model.input_limits import BUNDLE_MANIFEST_BYTES
+from shardwright.model.stored_json import Stored
 from shardwright.spec.checks.draft import Draft
 from shardwright.spec.checks.security import local_path
 from shardwright.spec.local_files.file_access import is_readable_file
 from shardwright.spec.model import Product
 from shardwright.spec.schema.document import EngineSection
 
-MANIFEST_BYTES = 4 * 2**20
 SOURCES = ("program", "bundle", "suite")
 """Fields that each say where the engine comes from."""
 
@@ -73,7 +73,7 @@ def _product_in(bundle: Path) -> str:
         with tarfile.open(bundle, "r|gz") as archive:
             first = archive.next()
             manifest = archive.extractfile(first) if first is not None and first.isfile() else None
-            product = json.loads(manifest.read(MANIFEST_BYTES))["product"] if manifest is not None else ""
-    except (OSError, EOFError, ValueError, LookupError, TypeError, RecursionError, tarfile.TarError, zlib.error):
+            product = Stored.parse(manifest.read(BUNDLE_MANIFEST_BYTES))["product"].text if manifest is not None else ""
+    except (OSError, EOFError, ValueError, tarfile.TarError, zlib.error):
         return ""
-    return str(product) if product in ("redis", "valkey") else ""
+    return product if product in ("redis", "valkey") else ""

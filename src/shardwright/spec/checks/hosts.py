@@ -12,6 +12,7 @@ from itertools import groupby
 
 from shardwright.engines import BUNDLED, ENGINES, VersionRange, check_setting, engine_of, newest_advisory
 from shardwright.engines.settings import UNCHECKED
+from shardwright.model.input_limits import REDIS_SERVERS, VALKEY_SERVERS, WRONG_SETTINGS
 from shardwright.spec.checks import addresses
 from shardwright.spec.checks.draft import Draft
 from shardwright.spec.failure_domains import Key, room, widest
@@ -23,10 +24,8 @@ from shardwright.spec.text.pasted_text import look_alike
 from shardwright.spec.text.yaml_lines import Path
 from shardwright.spec.values.names import LOCAL
 
-MAX_NODES = {"redis": 1_000, "valkey": 2_000, "bundled": 2_000}
+MAX_NODES = {"redis": REDIS_SERVERS, "valkey": VALKEY_SERVERS, "bundled": VALKEY_SERVERS}
 """Maximum number of nodes in a cluster, from the documentation of the engines."""
-MAX_WRONG_SETTINGS = 50
-"""The search for the name that was meant is slow."""
 LEAST_NODE_TIMEOUT = 500
 """Minimum in milliseconds. With less, a normal short pause of a server (a fork, a large key) would cause a failover."""
 REPLICATION = (
@@ -286,8 +285,8 @@ def _settings(draft: Draft) -> None:
     wanted = VersionRange.parse(section.version if section is not None else "any")
     before = len(draft.problems)
     for name, value in settings.items():
-        if len(draft.problems) - before >= MAX_WRONG_SETTINGS:
-            found = f"{MAX_WRONG_SETTINGS} wrong settings before this one; the rest was not checked"
+        if len(draft.problems) - before >= WRONG_SETTINGS:
+            found = f"{WRONG_SETTINGS} wrong settings before this one; the rest was not checked"
             draft.refuse("too-many-settings", ("settings", name), found, "valid settings", "correct them", key=True)
             break
         if is_share(name, value):

@@ -4,7 +4,8 @@ from __future__ import annotations
 
 from shardwright.engines import VersionRange
 from shardwright.engines.repositories import MAKERS, Layout
-from shardwright.model.signing_keys import MAX_KEY_BYTES, SigningKeys
+from shardwright.model.input_limits import KEY_BYTES
+from shardwright.model.signing_keys import SigningKeys
 from shardwright.spec.checks.draft import Draft
 from shardwright.spec.checks.security import local_path
 from shardwright.spec.local_files.regular_files import read_regular
@@ -82,7 +83,7 @@ def _local_keys(draft: Draft, section: RepositorySection) -> SigningKeys | None:
         return None
     path = local_path(draft, section.key)
     try:
-        return SigningKeys.parse(read_regular(path, MAX_KEY_BYTES)[0])
+        return SigningKeys.parse(read_regular(path, KEY_BYTES)[0])
     except (OSError, ValueError) as error:
         reason = error.strerror if isinstance(error, OSError) else error
         draft.refuse("repository-key-unreadable", (*_AT, "key"), f"{path}: {reason}", "an OpenPGP public key")

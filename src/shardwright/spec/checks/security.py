@@ -18,6 +18,7 @@ from pathlib import Path as FilePath
 
 from shardwright.engines import Role, check_password
 from shardwright.model.auth_state import DEFAULT
+from shardwright.model.input_limits import PASSWORD_FILE_BYTES
 from shardwright.model.secret import Secret
 from shardwright.spec.checks.draft import Draft
 from shardwright.spec.checks.hosts import ssh_of
@@ -33,7 +34,6 @@ from shardwright.spec.text.yaml_lines import Path, path_text
 
 FIELDS = ("password", "previous", "retired")
 _PLACE = "password-placeholder"
-MAX_FILE = 4_096
 GIT_SECONDS = 5.0
 UNREAD = "unread-password"
 """Placeholder for a password that is not read."""
@@ -351,7 +351,7 @@ def _read_file(draft: Draft, text: str, at: Path) -> str | None:
     """The only line of the file. Files that others can read are rejected."""
     where = local_path(draft, text)
     try:
-        raw, mode = read_regular(where, MAX_FILE)
+        raw, mode = read_regular(where, PASSWORD_FILE_BYTES)
     except OSError as error:
         shown = where if "/" in text else f"{where.parent}, that name"  # a bare word may be the password itself
         draft.refuse("password-file", at, f"{shown}: {error.strerror}", "a file with one line")

@@ -6,6 +6,7 @@ import base64
 from collections.abc import Mapping
 from pathlib import Path
 
+from shardwright.model.input_limits import PEM_BYTES
 from shardwright.model.secret import Secret
 from shardwright.spec.checks.draft import Draft
 from shardwright.spec.checks.hosts import ports_of
@@ -141,7 +142,7 @@ def _own_directory(draft: Draft, file_name: str) -> Path:
 def _is_ca_of(path: Path, cluster: str) -> bool:
     """Whether shardwright made this CA for the cluster. The cluster's name is part of the CA's name."""
     try:
-        lines = read_regular(path, 1 << 20)[0].splitlines()
+        lines = read_regular(path, PEM_BYTES)[0].splitlines()
         encoded = base64.b64decode(b"".join(line for line in lines if not line.startswith(b"-")))
     except (OSError, ValueError):
         return False

@@ -15,11 +15,10 @@ from contextlib import suppress
 from dataclasses import dataclass
 from pathlib import Path
 
+from shardwright.model.input_limits import PASSWORD_FILE_BYTES
 from shardwright.spec.local_files.file_access import start_failure
 
 SECONDS = 60
-MAX_OUTPUT = 4_096
-"""Limit for stdout, in bytes."""
 _KEPT_ERRORS = 16_384
 _QUOTED_ERRORS = 1_000
 _POLL_SECONDS = 0.05
@@ -71,8 +70,8 @@ def _run(words: tuple[str, ...], directory: Path, env: Mapping[str, str]) -> byt
         finally:
             _end(process, detached=detached)
     by_hand = f"run the command in {directory}"
-    if len(output) > MAX_OUTPUT:
-        return Failure(f"{program} printed more than {MAX_OUTPUT:,} bytes", "make it print only the password")
+    if len(output) > PASSWORD_FILE_BYTES:
+        return Failure(f"{program} printed more than {PASSWORD_FILE_BYTES:,} bytes", "make it print only the password")
     if code is None:
         found = f"{program} did not end in {SECONDS} s{_quoted(errors, output)}"
         return Failure(found, f"{by_hand}; if it waits for a login, log in first")
@@ -96,7 +95,7 @@ def _collect(process: subprocess.Popen[bytes]) -> tuple[bytes, bytes]:
     with selectors.DefaultSelector() as selector:
         selector.register(process.stdout, selectors.EVENT_READ)
         selector.register(process.stderr, selectors.EVENT_READ)
-        while len(output) <= MAX_OUTPUT and time.monotonic() < deadline:
+        while len(output) <= PASSWORD_FILE_BYTES and time.monotonic() < deadline:
             ended = process.poll() is not None
             ready = selector.select(_POLL_SECONDS)
             if ended and not ready:

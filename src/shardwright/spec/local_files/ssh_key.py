@@ -5,17 +5,17 @@ from __future__ import annotations
 import binascii
 from pathlib import Path
 
+from shardwright.model.input_limits import KEY_BYTES
 from shardwright.spec.local_files.file_access import absence, is_readable_file
 from shardwright.spec.local_files.regular_files import read_regular
 
-_MOST_BYTES = 64 << 10
 _MAGIC = b"openssh-key-v1\0"
 
 
 def _is_empty(path: Path | str) -> bool:
     """Whether the file has nothing but blanks and line breaks; False if it can't be read."""
     try:
-        text, _ = read_regular(Path(path), _MOST_BYTES)
+        text, _ = read_regular(Path(path), KEY_BYTES)
     except (OSError, ValueError):
         return False
     return not text.strip()
@@ -33,7 +33,7 @@ def key_fault(path: Path | str) -> tuple[str, str] | None:
 def has_passphrase(path: str) -> bool:
     """Whether the key needs a passphrase or an ssh agent that holds it; False if the file can't be read."""
     try:
-        text, _ = read_regular(Path(path).expanduser(), _MOST_BYTES)
+        text, _ = read_regular(Path(path).expanduser(), KEY_BYTES)
     except (OSError, ValueError):
         return False
     if b"ENCRYPTED" in text:

@@ -11,6 +11,7 @@ from typing import Annotated, Any
 
 from pydantic import AfterValidator, BeforeValidator, Field, InstanceOf, model_validator
 
+from shardwright.model.input_limits import INSTANCES, REPLICAS, SHARDS
 from shardwright.model.secret import Secret
 from shardwright.spec.inventory import Tool
 from shardwright.spec.model import (
@@ -37,12 +38,15 @@ from shardwright.spec.schema.policies import (
     policy_or_false,
 )
 from shardwright.spec.schema.repository import RepositorySection
-from shardwright.spec.schema.section import PathText, Section
+from shardwright.spec.schema.section import AnyPath, PathText, Section
 from shardwright.spec.schema.security import PasswordSection, SecuritySection, TlsSection, UserSection
 from shardwright.spec.schema.storage import BackupSection, MountSection, RestoreSection, StorageSection
 from shardwright.spec.values import names, single_values
 from shardwright.spec.values.names import refuse
 from shardwright.spec.values.value_limits import Between, word
+
+SHARD_RANGE = Between(0, SHARDS, "shards-out-of-range", "shards")
+REPLICA_RANGE = Between(0, REPLICAS, "replicas-out-of-range", "replicas a shard")
 
 
 def _between(low: int, high: int, code: str, what: str) -> AfterValidator:
@@ -107,7 +111,7 @@ class HostSection(Section):
     hostname: Annotated[str, AfterValidator(names.host_name)] = Field(default="", description="its name for clients")
     zone: DomainText = Field(default="", description="name of its zone")
     rack: DomainText = Field(default="", description="name of its rack")
-    instances: Annotated[int, _between(0, 256, "instances-out-of-range", "servers")] = Field(
+    instances: Annotated[int, _between(0, INSTANCES, "instances-out-of-range", "servers")] = Field(
         default=1, description="servers on it; 0 for only a Sentinel"
     )
     ports: list[Port] = Field(default=[], description="client ports, instead of instances")
@@ -125,9 +129,9 @@ class InventorySshSection(SshSection):
     """The login that an inventory gave. It takes every user and path that the inventory's own tool takes."""
 
     user: Annotated[str, AfterValidator(names.login_name)] = Field(default="", description="a login name")
-    key: str = Field(default="", description="path of a private key")
-    known_hosts: str = Field(default="", description="path of a known_hosts file")
-    config: str = Field(default="", description="path of an ssh configuration")
+    key: AnyPath = Field(default="", description="path of a private key")
+    known_hosts: AnyPath = Field(default="", description="path of a known_hosts file")
+    config: AnyPath = Field(default="", description="path of an ssh configuration")
 
 
 class InventoryHostSection(HostSection):
@@ -141,10 +145,10 @@ class InventoryHostSection(HostSection):
 class InventorySection(Section):
     """The hosts of a group of a pyinfra or Ansible inventory."""
 
-    inventory: str = Field(default="", description="path of the inventory")
+    inventory: AnyPath = Field(default="", description="path of the inventory")
     group: str = Field(description="a group of the inventory")
     tool: Annotated[str, AfterValidator(word(Tool))] = Field(default="", description="pyinfra or ansible")
-    instances: Annotated[int, _between(1, 256, "instances-out-of-range", "servers")] = Field(
+    instances: Annotated[int, _between(1, INSTANCES, "instances-out-of-range", "servers")] = Field(
         default=1, description="servers on each host"
     )
     ports: list[Port] = Field(default=[], description="client ports of each host, instead of instances")
@@ -368,12 +372,8 @@ class SpecSection(Section):
     )
     platform: Annotated[str, AfterValidator(word(Platform))] = Field(default="hosts", description="hosts or kubernetes")
     engine: EngineSection = Field(description="redis, valkey or bundled")
-    shards: Annotated[int, _between(0, 2_000, "shards-out-of-range", "shards")] = Field(
-        default=3, description="shards, at least 3"
-    )
-    replicas: Annotated[int, _between(0, 10, "replicas-out-of-range", "replicas a shard")] = Field(
-        default=1, description="replicas of each shard"
-    )
+    shards: Annotated[int, AfterValidator(SHARD_RANGE)] = Field(default=3, description="shards, at least 3")
+    replicas: Annotated[int, AfterValidator(REPLICA_RANGE)] = Field(default=1, description="replicas of each shard")
     port: Port = Field(default=6379, description="first client port, 1024 to 65535")
     bus_offset: Annotated[int, _between(1, 64_511, "bus-offset-out-of-range", "an offset")] = Field(
         default=10_000, description="bus port minus client port"

@@ -7,10 +7,10 @@ from typing import Annotated, Any
 
 from pydantic import AfterValidator, BeforeValidator, Field, model_validator
 
+from shardwright.model.input_limits import SETTING_CHARACTERS
 from shardwright.spec.schema.section import PathText, Section
 from shardwright.spec.values import names, single_values
 from shardwright.spec.values.names import quoted, refuse
-from shardwright.spec.values.single_values import MAX_SETTING
 
 
 def _check_name(text: str) -> str:
@@ -31,8 +31,8 @@ def _check_path(text: str) -> str:
 
 def _check_argument(text: str) -> str:
     """One argument of a module."""
-    if not text.isprintable() or len(text) > MAX_SETTING:
-        raise refuse("module-malformed", quoted(text), f"one line of at most {MAX_SETTING:,} characters")
+    if not text.isprintable() or len(text) > SETTING_CHARACTERS:
+        raise refuse("module-malformed", quoted(text), f"one line of at most {SETTING_CHARACTERS:,} characters")
     return text
 
 

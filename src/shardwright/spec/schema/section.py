@@ -11,6 +11,7 @@ from pydantic import AfterValidator, BaseModel, ConfigDict, ValidationInfo, fiel
 from shardwright.spec.values import names
 
 PathText = Annotated[str, AfterValidator(names.path)]
+AnyPath = Annotated[str, AfterValidator(names.short_path)]
 
 
 class Section(BaseModel):

@@ -68,6 +68,7 @@ def _yes_no(value: Any) -> Any:
 
 
 def _secret_path(text: str) -> str:
+    names.short_path(text)
     try:
         return names.path(text)
     except PydanticCustomError:

@@ -9,7 +9,7 @@ from pydantic import AfterValidator, Field
 
 from shardwright.spec.model.backup_schedule import Period
 from shardwright.spec.model.mounts import StorageUse
-from shardwright.spec.schema.section import PathText, Section
+from shardwright.spec.schema.section import AnyPath, PathText, Section
 from shardwright.spec.values import names, single_values
 from shardwright.spec.values.value_limits import Between, word
 
@@ -32,7 +32,7 @@ class StorageSection(Section):
     server: Annotated[str, AfterValidator(names.connect_name)] = Field(
         default="", description="name or address of an NFS server"
     )
-    export: str = Field(default="", description='a directory that it exports, such as "/export/{host}"')
+    export: AnyPath = Field(default="", description='a directory that it exports, such as "/export/{host}"')
     version: Annotated[str, AfterValidator(word(NfsVersion))] = Field(default="4.1", description="4.1 or 4.2")
     options: Options = Field(default=[], description="mount options, beside the safe defaults")
 
@@ -40,7 +40,7 @@ class StorageSection(Section):
 class MountSection(Section):
     """A file system to mount on every host."""
 
-    source: str = Field(description='such as "nfs1:/export/{host}"')
+    source: AnyPath = Field(description='such as "nfs1:/export/{host}"')
     target: PathText = Field(description="an absolute path")
     fstype: Annotated[str, AfterValidator(names.user_name)] = Field(default="nfs4", description="a type of file system")
     options: Options = Field(default=[], description="mount options")

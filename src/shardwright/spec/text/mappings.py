@@ -13,7 +13,8 @@ from dataclasses import replace
 from ipaddress import IPv4Address, IPv6Address
 
 from shardwright.errors import Problem, SpecError
-from shardwright.spec.text.yaml_lines import MAX_BYTES, MAX_DEPTH, Document, Path, path_text, read_yaml
+from shardwright.model.input_limits import SPEC_BYTES, SPEC_DEPTH
+from shardwright.spec.text.yaml_lines import Document, Path, path_text, read_yaml
 
 NAME = "<mapping>"
 """What messages show in place of a file's name."""
@@ -71,10 +72,10 @@ class _Copier:
 
     def _count(self, value: object, path: Path) -> None:
         self.size += 8 + (len(value) if isinstance(value, str) else 0)
-        if len(path) > MAX_DEPTH:
-            code, found, wanted = "yaml-too-deep", f"more than {MAX_DEPTH} levels", f"at most {MAX_DEPTH}"
-        elif self.size > MAX_BYTES:
-            code, found, wanted = "yaml-too-large", f"more than {MAX_BYTES:,} bytes", f"at most {MAX_BYTES:,}"
+        if len(path) > SPEC_DEPTH:
+            code, found, wanted = "yaml-too-deep", f"more than {SPEC_DEPTH} levels", f"at most {SPEC_DEPTH}"
+        elif self.size > SPEC_BYTES:
+            code, found, wanted = "yaml-too-large", f"more than {SPEC_BYTES:,} bytes", f"at most {SPEC_BYTES:,}"
         else:
             return
         raise SpecError([Problem(code, path_text(path[:4]), found, wanted)], file=NAME)

@@ -13,6 +13,8 @@ import difflib
 import re
 from dataclasses import dataclass
 
+from shardwright.model.input_limits import DIGITS
+
 _SECRET = re.compile(r"pass|secret|token|requirepass|auth", re.IGNORECASE)
 _SECRET_FIELDS = ("password", "previous", "retired", "env", "file", "secret", "command", "open")
 _USER_FIELDS = (*_SECRET_FIELDS, "role", "keys", "channels", "rules", "acl", "hashes")
@@ -29,7 +31,6 @@ _SEXAGESIMAL = re.compile(r"[-+]?[0-9][0-9_]*(:[0-5]?[0-9])+(\.[0-9_]*)?")
 _FLOAT = re.compile(r"[-+]?(\.[0-9]+|[0-9]+(\.[0-9]*)?)([eE][-+]?[0-9]+)?")
 _NO_NUMBER = re.compile(r"[-+]?\.(inf|Inf|INF)|\.(nan|NaN|NAN)")
 _DATE = re.compile(r"\d{4}-\d{1,2}-\d{1,2}([Tt ].*)?")
-MAX_DIGITS = 18
 _LONGEST_NUMBER = 100
 """Longer scalars are text. Some of the patterns above need quadratic time."""
 
@@ -69,7 +70,7 @@ def printable(text: str) -> str:
 def key_shown(above: tuple[str | int, ...], key: str) -> str:
     """A key for a message. Where secrets belong, it is hidden unless it resembles a known field."""
     known = _USER_FIELDS if above[:1] == ("users",) else _SECRET_FIELDS
-    if is_secret(above) and key not in _SECTIONS and not difflib.get_close_matches(key, known, n=1, cutoff=0.55):
+    if is_secret(above) and key not in _SECTIONS and not difflib.get_close_matches(key[:60], known, n=1, cutoff=0.55):
         return f"<{len(key)} characters>"
     return shown((), key, "a key") if key else '""'
 
@@ -85,7 +86,7 @@ def read_plain(text: str, path: tuple[str | int, ...] = ()) -> Read:
     if len(text) > _LONGEST_NUMBER or path == ("backup", "at"):
         return Read(text)
     if _DECIMAL.fullmatch(text):
-        return Read(int(text)) if len(text) <= MAX_DIGITS else Read(text)
+        return Read(int(text)) if len(text) <= DIGITS else Read(text)
     for pattern, said in _TRAPS:
         if pattern.fullmatch(text):
             return Read(text, "yaml-ambiguous", f"a plain number, or text in quotes; {said}", f'write "{text}"')

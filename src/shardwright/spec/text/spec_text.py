@@ -6,8 +6,9 @@ import errno
 from pathlib import Path
 
 from shardwright.errors import Problem, SpecError
+from shardwright.model.input_limits import SPEC_BYTES
 from shardwright.spec.local_files.regular_files import decoded, read_regular
-from shardwright.spec.text.yaml_lines import MAX_BYTES, read_yaml
+from shardwright.spec.text.yaml_lines import read_yaml
 
 
 def spec_text(file: Path) -> str:
@@ -18,7 +19,7 @@ def spec_text(file: Path) -> str:
     """
     code, wanted, hint, line = "spec-unreadable", "a YAML file that can be read", "", 0
     try:
-        return decoded(read_regular(file, MAX_BYTES)[0])
+        return decoded(read_regular(file, SPEC_BYTES)[0])
     except FileNotFoundError:
         code, found, hint = "spec-missing", "no such file", "shardwright init NAME  writes a new environment"
     except UnicodeDecodeError as error:
@@ -27,7 +28,7 @@ def spec_text(file: Path) -> str:
     except OSError as error:
         found = error.strerror or "not readable"
         if error.errno == errno.EFBIG:
-            wanted, hint = f"at most {MAX_BYTES:,} bytes", "check that this is the right file"
+            wanted, hint = f"at most {SPEC_BYTES:,} bytes", "check that this is the right file"
     except ValueError:
         found = "a path with a NUL in it"
     raise SpecError([Problem(code, "", found, wanted, hint, line)], file=str(file))

@@ -27,21 +27,19 @@ from ruamel.yaml.events import (
 )
 
 from shardwright.errors import Problem
+from shardwright.model.input_limits import (
+    SETTINGS,
+    SPEC_BYTES,
+    SPEC_CHARACTERS,
+    SPEC_DEPTH,
+    SPEC_ENTRIES,
+    SPEC_OTHER_VALUES,
+    SPEC_VALUES,
+)
 from shardwright.spec.text import pasted_text
 from shardwright.spec.text.scalars import Read, is_secret, key_shown, read_plain, shown
 
-MAX_BYTES = 1024 * 1024
-"""Limit for the size of a spec; one of 2,000 hosts has about 200 kB."""
-MAX_CHARACTERS = 2 * MAX_BYTES
-"""Limit for the text of all keys and values, with aliases expanded."""
-MAX_DEPTH = 16
-MAX_VALUES = 200_000
-"""Limit for scalars and containers, with aliases expanded; a spec of 2,000 hosts has about 40,000."""
-MAX_OTHER_VALUES = 10_000
-"""Limit for the values of a spec outside of its lists of machines."""
-MAX_LENGTH = 2_000
-"""Limit for the entries of any list or map in a spec. Parsing is slow, so it stops at the first one too many."""
-MAX_ENTRIES = {"hosts": MAX_LENGTH, "storage": MAX_LENGTH, "mounts": MAX_LENGTH, "settings": 500}
+MAX_ENTRIES = {"hosts": SPEC_ENTRIES, "storage": SPEC_ENTRIES, "mounts": SPEC_ENTRIES, "settings": SETTINGS}
 """The top-level fields whose limit has a code of its own."""
 
 Path = tuple[str | int, ...]
@@ -83,8 +81,8 @@ def load_own(text: str) -> Any:
 
 def read_yaml(text: str) -> Document:
     """Parses the only document in a spec, which is YAML or JSON. Never raises: all problems are in `problems`."""
-    if len(text) > MAX_BYTES:
-        found, wanted = f"{len(text):,} characters", f"at most {MAX_BYTES:,}"
+    if len(text) > SPEC_BYTES:
+        found, wanted = f"{len(text):,} characters", f"at most {SPEC_BYTES:,}"
         return Document(problems=[Problem("yaml-too-large", "", found, wanted)])
     document = Document()
     try:
@@ -151,9 +149,9 @@ class _Composer:
         self._count_other(event, path)
         if isinstance(event, AliasEvent):
             return self._alias(event, path)
-        if len(path) > MAX_DEPTH:
-            found = f"more than {MAX_DEPTH} levels"
-            raise _Stop(Problem("yaml-too-deep", path_text(path[:4]), found, f"at most {MAX_DEPTH}", "", _line(event)))
+        if len(path) > SPEC_DEPTH:
+            found = f"more than {SPEC_DEPTH} levels"
+            raise _Stop(Problem("yaml-too-deep", path_text(path[:4]), found, f"at most {SPEC_DEPTH}", "", _line(event)))
         if getattr(event, "tag", None) is not None and not isinstance(event, ScalarEvent):
             self._tag(event, path)
         if isinstance(event, MappingStartEvent):
@@ -210,23 +208,23 @@ class _Composer:
         """Counts the `value` at `path` as a part of `whole`, which now has so many `entries`."""
         whole.size += value.size
         whole.characters += value.characters
-        if whole.size > MAX_VALUES:
-            raise _too_large(path, MAX_VALUES, "values, aliases expanded", self.document.line(path))
-        if whole.characters > MAX_CHARACTERS:
-            raise _too_large(path, MAX_CHARACTERS, "characters, aliases expanded", self.document.line(path))
+        if whole.size > SPEC_VALUES:
+            raise _too_large(path, SPEC_VALUES, "values, aliases expanded", self.document.line(path))
+        if whole.characters > SPEC_CHARACTERS:
+            raise _too_large(path, SPEC_CHARACTERS, "characters, aliases expanded", self.document.line(path))
         name = str(path[0])
         if len(path) == 2 and entries > (limit := MAX_ENTRIES.get(name, entries)):
             found, line = f"more than {limit:,}", self.document.line((name,))
             raise _Stop(Problem(f"too-many-{name}", name, found, f"at most {limit:,}", "", line))
-        if entries > MAX_LENGTH:
-            raise _too_large(path[:-1], MAX_LENGTH, "entries", self.document.line(path[:-1]))
+        if entries > SPEC_ENTRIES:
+            raise _too_large(path[:-1], SPEC_ENTRIES, "entries", self.document.line(path[:-1]))
 
     def _count_other(self, event: Event, path: Path) -> None:
         if path[:1] == ("hosts",) or path[:2] == ("kubernetes", "nodes"):
             return
         self.other_values += 1
-        if self.other_values > MAX_OTHER_VALUES:
-            raise _too_large(path, MAX_OTHER_VALUES, "values beside hosts and nodes", _line(event))
+        if self.other_values > SPEC_OTHER_VALUES:
+            raise _too_large(path, SPEC_OTHER_VALUES, "values beside hosts and nodes", _line(event))
 
     def _key(self, event: Event, path: Path) -> str:
         if not isinstance(event, ScalarEvent):

@@ -14,6 +14,7 @@ from typing import LiteralString
 from pydantic_core import PydanticCustomError
 
 from shardwright.model.backup_place import HOSTS, is_remote, secrets_in
+from shardwright.model.input_limits import path_excess
 from shardwright.spec.model import Ssh
 from shardwright.spec.values.jump_host import hops
 from shardwright.spec.values.quantity import bytes_of_quantity
@@ -159,6 +160,7 @@ def quantity(text: str) -> str:
 
 def exported_path(text: str) -> str:
     """A directory on an NFS server."""
+    short_path(text)
     if not _EXPORT.fullmatch(text) or ".." in text.split("/"):
         raise refuse("path-malformed", _described(text), "an absolute path, such as /export/redis")
     return text.rstrip("/") or "/"
@@ -175,6 +177,7 @@ def image(text: str) -> str:
 
 def path(text: str) -> str:
     """A path that needs no quoting in any file that contains it; empty for none."""
+    short_path(text)
     if text and not _PATH.fullmatch(text):
         raise refuse("path-malformed", _described(text), "letters, digits and . _ / @ + ~ - only")
     if text.startswith("-"):
@@ -182,10 +185,18 @@ def path(text: str) -> str:
     return text
 
 
+def short_path(text: str) -> str:
+    """A path of any characters, within the limits of the system. The error shows only its length."""
+    if excess := path_excess(text):
+        raise refuse("path-malformed", *excess)
+    return text
+
+
 def backup_place(text: str) -> str:
     """A path; or a remote that has no password and needs no quoting."""
     if ":" not in text:
         return path(text)
+    short_path(text)
     if not is_remote(text):  # it may have a password
         wanted = "a directory, hosts:/PATH, restic:REPOSITORY or rclone:REMOTE:PATH"
         raise refuse("path-malformed", "a colon, but no program", wanted, "write restic: or rclone: before it")

@@ -9,11 +9,10 @@ import re
 
 from shardwright.engines import VersionRange
 from shardwright.errors import SpecError
+from shardwright.model.input_limits import SETTING_CHARACTERS
 from shardwright.spec.model.max_unavailable import MaxUnavailable
 from shardwright.spec.values.names import quoted, refuse
 
-MAX_SETTING = 4_096
-"""Limit for the value of a setting, in characters."""
 TIME_OF_DAY = r"([01][0-9]|2[0-3]):[0-5][0-9]"
 FIRST_PORT = 1024
 """Lower ports need root."""
@@ -56,8 +55,8 @@ def setting(value: object) -> str:
         raise refuse("setting-type", "a map", "text or a number", hint)
     if not isinstance(value, str | int | float):
         raise refuse("setting-type", "nothing (null)", "text or a number", 'write a value, or "" for an empty one')
-    if len(str(value)) > MAX_SETTING:
-        raise refuse("setting-value", f"{len(str(value)):,} characters", f"at most {MAX_SETTING:,}")
+    if len(str(value)) > SETTING_CHARACTERS:
+        raise refuse("setting-value", f"{len(str(value)):,} characters", f"at most {SETTING_CHARACTERS:,}")
     return str(value)
 
 

@@ -43,8 +43,13 @@ class Between:
     code: str
     what: str
 
+    @property
+    def wanted(self) -> str:
+        """The range in words."""
+        return f"{self.what} from {self.low:,} to {self.high:,}"
+
     def __call__(self, number: int) -> int:
         """Returns the number if it is in range, else raises a validation error."""
         if not self.low <= number <= self.high:
-            raise refuse(self.code, f"{number:,}", f"{self.what} from {self.low:,} to {self.high:,}")
+            raise refuse(self.code, f"{number:,}", self.wanted)
         return number

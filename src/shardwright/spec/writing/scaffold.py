@@ -14,11 +14,13 @@ from pathlib import Path
 
 from shardwright.engines.known_modules import KNOWN
 from shardwright.errors import Problem, SpecError
+from shardwright.model.input_limits import VALKEY_SERVERS
 from shardwright.spec.checks.addresses import LookUp
 from shardwright.spec.failure_domains import room
 from shardwright.spec.load import loads
 from shardwright.spec.memory_room import fitting_maxmemory
 from shardwright.spec.model import Domain, Mode
+from shardwright.spec.schema.document import REPLICA_RANGE, SHARD_RANGE
 from shardwright.spec.text.scalars import read_plain
 from shardwright.spec.values.names import LOCAL
 from shardwright.whole_files import write_whole
@@ -145,8 +147,9 @@ def environment_text(
     """The text of a commented cluster.yml, not yet checked.
 
     Raises:
-        SpecError: ``host-malformed``.
+        SpecError: ``host-malformed``; or the numbers are beyond their limits.
     """
+    _require_size(shards, replicas)
     body = _remote(_parsed(hosts), shards, replicas, mode) if hosts else _local(name, shards * (1 + replicas), memory)
     if not engine and not hosts:
         engine = "bundled"
@@ -170,6 +173,16 @@ def head_lines(name: str, engine: str, shards: int, replicas: int, mode: Mode) -
         f"engine: {scalar(engine)} # {engines}" if engine else _PATCHED_ENGINE,
         *size[mode],
     ]
+
+
+def _require_size(shards: int, replicas: int) -> None:
+    """The text has a port for each server, so these numbers can't wait for the check of the file."""
+    for option, number, allowed in (("--shards", shards, SHARD_RANGE), ("--replicas", replicas, REPLICA_RANGE)):
+        if not allowed.low <= number <= allowed.high:
+            raise SpecError([Problem(allowed.code, "", f"{number:,}"[:60], allowed.wanted)], file=option)
+    if (servers := shards * (1 + replicas)) > VALKEY_SERVERS:
+        found = f"{shards} x (1 + {replicas}) = {servers:,} servers"
+        raise SpecError([Problem("too-many-nodes", "", found, f"at most {VALKEY_SERVERS:,}")], file="--shards")
 
 
 def _parsed(hosts: Sequence[str | FoundHost]) -> list[FoundHost]:

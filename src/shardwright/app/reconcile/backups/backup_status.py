@@ -14,6 +14,7 @@ from shardwright.backups import freshness
 from shardwright.backups.freshness import DrillRecord, Freshness
 from shardwright.backups.job_result import JobResult, read_result
 from shardwright.model.report import Finding, Severity
+from shardwright.model.stored_json import Stored
 from shardwright.platforms.kubernetes.jobs import JobState
 from shardwright.spec.model.backup_schedule import BackupSchedule
 
@@ -40,10 +41,10 @@ class Listing:
 def read_listing(text: str) -> Listing | None:
     """Read the form in the status; None if there is none."""
     try:
-        fields = json.loads(text)
-        result = read_result(fields["result"]) if fields["format"] == FORMAT else None
-        return Listing(str(fields["place"]), float(fields["at"]), result) if result is not None else None
-    except (ValueError, KeyError, TypeError):
+        fields = Stored.parse(text, FORMAT)
+        result = read_result(fields["result"].text)
+        return Listing(fields["place"].text, fields["at"].seconds, result) if result is not None else None
+    except ValueError:
         return None
 
 

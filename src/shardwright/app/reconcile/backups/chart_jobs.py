@@ -2,12 +2,13 @@
 
 from __future__ import annotations
 
-import json
 from dataclasses import dataclass, field
 from pathlib import Path
 
 from shardwright.errors import PlanError
+from shardwright.model.stored_json import Stored
 from shardwright.platforms.kubernetes.control.client.api import Object
+from shardwright.spec.local_files.regular_files import read_stored
 
 FORMAT = 1
 
@@ -39,15 +40,17 @@ def read_chart_jobs(spec: Path) -> ChartJobs | None:
     """
     file = spec.with_name("chart-jobs.json")
     try:
-        fields = json.loads(file.read_text("utf-8"))
-        if fields["format"] != FORMAT:
-            raise ValueError(f"its format is {fields['format']}, wanted {FORMAT}")
-        restore = fields.get("restore") or {"from": "", "pod": {}}
+        fields = Stored.parse(read_stored(file), FORMAT)
+        restore = fields.get("restore", None)
         return ChartJobs(
-            fields.get("place", ""), fields["claim"], fields.get("newClaim", {}), restore["from"], restore["pod"]
+            place=fields.get("place", "").text,
+            claim=fields["claim"].text,
+            new_claim=fields.get("newClaim", {}).mapping,
+            restore_from=restore["from"].text if restore.value else "",
+            restore_pod=restore["pod"].mapping if restore.value else {},
         )
     except FileNotFoundError:
         return None
-    except (OSError, ValueError, KeyError, TypeError) as error:
+    except (OSError, ValueError) as error:
         hint = "use the chart and the image of the same version; without Helm, move that file away"
         raise PlanError("chart-unlike", f"{file} can't be read: {error}", hint=hint) from None

@@ -11,18 +11,18 @@ import hashlib
 import io
 import posixpath
 import tarfile
+import zlib
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
 from pathlib import Path
 
 from shardwright.errors import Problem, SpecError
+from shardwright.model.input_limits import BUNDLE_BYTES, BUNDLE_MANIFEST_BYTES
 from shardwright.platforms.hosts.bundle.manifest import MANIFEST, BundledFile, Manifest
 from shardwright.spec.local_files.file_access import ACCESS_HINT, denial
 from shardwright.whole_files import write_whole
 
-_MAX_MANIFEST = 2**20
-_MAX_TOTAL = 2**29
-_READ_ERRORS = (tarfile.TarError, gzip.BadGzipFile, EOFError, OSError, UnicodeError, ValueError)
+_READ_ERRORS = (tarfile.TarError, zlib.error, gzip.BadGzipFile, EOFError, OSError, UnicodeError, ValueError)
 
 
 def describe(path: str, data: bytes, mode: int) -> BundledFile:
@@ -117,7 +117,7 @@ def _read_out(whole: gzip.GzipFile) -> None:
 
     Without that check, a change in the manifest itself could go unnoticed: no file's hash covers it.
     """
-    left = _MAX_TOTAL
+    left = BUNDLE_BYTES
     while left > 0 and (got := whole.read(2**16)):
         left -= len(got)
 
@@ -147,8 +147,10 @@ def _members(tar: tarfile.TarFile, source: str) -> Iterator[tuple[tarfile.TarInf
             raise _refused(Path(source), "bundle-path", found, "links to a name in the same directory")
         seen.add(name)
         total += info.size
-        if total > _MAX_TOTAL or (name == MANIFEST and info.size > _MAX_MANIFEST):
-            raise _refused(Path(source), "bundle-tampered", f"{name} is {info.size:,} bytes", "a bundle of less")
+        limit = BUNDLE_MANIFEST_BYTES if name == MANIFEST else BUNDLE_BYTES
+        if total > BUNDLE_BYTES or info.size > limit:
+            found = f"{name} is {info.size:,} bytes, and the files up to it are {total:,}"
+            raise _refused(Path(source), "bundle-tampered", found, f"at most {limit:,}")
         file = tar.extractfile(info) if info.isreg() else None
         yield info, file.read() if file else b""
 

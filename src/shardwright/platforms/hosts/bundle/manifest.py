@@ -10,9 +10,10 @@ import hashlib
 import json
 import re
 from dataclasses import dataclass
-from typing import Any, TypeVar
+from typing import Any
 
 from shardwright.errors import Problem, SpecError
+from shardwright.model.stored_json import Stored
 
 FORMAT = 1
 MANIFEST = "manifest.json"
@@ -20,7 +21,6 @@ VALKEY_REPOSITORY = "Valkey's repository"
 """The origin of a package from Valkey's makers."""
 SHELL = "bin/busybox"
 """Only bundles for container images have it."""
-_T = TypeVar("_T")
 _PATH = r"[A-Za-z0-9][A-Za-z0-9_.+-]*(?:/[A-Za-z0-9][A-Za-z0-9_.+-]*)*"
 
 
@@ -157,7 +157,7 @@ class Manifest:
                 raise ValueError(f"{name} {value[:60]!a}")
 
     @classmethod
-    def from_json(cls, text: str, *, source: str) -> Manifest:
+    def from_json(cls, text: str | bytes, *, source: str) -> Manifest:
         """Read the output of `to_json`.
 
         Raises:
@@ -165,12 +165,9 @@ class Manifest:
                 wrong type.
         """
         try:
-            raw = json.loads(text)
-            if raw["format"] != FORMAT:
-                raise ValueError(f"format {raw['format']}, wanted {FORMAT}")
-            made = _manifest(raw)
+            made = _manifest(Stored.parse(text, FORMAT))
             made._check_words()
-        except (ValueError, LookupError, TypeError, AttributeError, RecursionError) as error:
+        except ValueError as error:
             found, hint = f"a manifest that can't be read: {error}", "build it again: shardwright bundle build"
             problem = Problem("bundle-manifest", "engine.bundle", found, "a bundle", hint)
             raise SpecError([problem], file=source) from None
@@ -190,68 +187,59 @@ def _signature_fields(signature: Signature) -> dict[str, Any]:
     }
 
 
-def _manifest(row: dict[str, Any]) -> Manifest:
+def _manifest(row: Stored) -> Manifest:
     return Manifest(
-        name=_field(row, "name", str),
-        product=_field(row, "product", str),
-        version=_field(row, "version", str),
-        arch=_field(row, "arch", str),
-        min_glibc=_field(row, "min_glibc", str),
-        server=_field(row, "server", str),
-        loader=_field(row, "loader", str),
-        tls=_field(row, "tls", bool),
-        systemd=_field(row, "systemd", bool),
-        allocator=_field(row, "allocator", str),
-        checked=_field(row, "checked", bool),
+        name=row["name"].text,
+        product=row["product"].text,
+        version=row["version"].text,
+        arch=row["arch"].text,
+        min_glibc=row["min_glibc"].text,
+        server=row["server"].text,
+        loader=row["loader"].text,
+        tls=row["tls"].flag,
+        systemd=row["systemd"].flag,
+        allocator=row["allocator"].text,
+        checked=row["checked"].flag,
         files=tuple(map(_file, row["files"])),
-        links=tuple((str(link[0]), str(link[1])) for link in row["links"]),
+        links=tuple((path.text, name.text) for path, name in row["links"]),
         interpreters=tuple(map(_interpreter, row["interpreters"])),
         packages=tuple(map(_package, row["packages"])),
         signatures=tuple(map(_signature, row["signatures"])),
-        licences=tuple(map(str, row["licences"])),
-        format=_field(row, "format", int),
+        licences=row["licences"].texts,
+        format=row["format"].count,
     )
 
 
-def _file(row: dict[str, Any]) -> BundledFile:
+def _file(row: Stored) -> BundledFile:
     return BundledFile(
-        path=_field(row, "path", str),
-        size=_field(row, "size", int),
-        mode=_field(row, "mode", str),
-        sha256=_field(row, "sha256", str),
+        path=row["path"].text,
+        size=row["size"].count,
+        mode=row["mode"].text,
+        sha256=row["sha256"].text,
     )
 
 
-def _interpreter(row: dict[str, Any]) -> Interpreter:
-    return Interpreter(path=_field(row, "path", str), offset=_field(row, "offset", int), size=_field(row, "size", int))
+def _interpreter(row: Stored) -> Interpreter:
+    return Interpreter(path=row["path"].text, offset=row["offset"].count, size=row["size"].count)
 
 
-def _package(row: dict[str, Any]) -> SourcePackage:
+def _package(row: Stored) -> SourcePackage:
     return SourcePackage(
-        name=_field(row, "name", str),
-        version=_field(row, "version", str),
-        sha256=_field(row, "sha256", str),
-        origin=_field(row, "origin", str),
+        name=row["name"].text,
+        version=row["version"].text,
+        sha256=row["sha256"].text,
+        origin=row["origin"].text,
     )
 
 
-def _signature(row: dict[str, Any]) -> Signature:
+def _signature(row: Stored) -> Signature:
     return Signature(
-        suite=_field(row, "suite", str),
-        codename=_field(row, "codename", str),
-        date=_field(row, "date", str),
-        valid_until=_field(row, "valid_until", str),
-        release_sha256=_field(row, "release_sha256", str),
-        keyring_sha256=_field(row, "keyring_sha256", str),
-        fingerprints=tuple(map(str, row["fingerprints"])),
-        expired="expired" in row and _field(row, "expired", bool),
+        suite=row["suite"].text,
+        codename=row["codename"].text,
+        date=row["date"].text,
+        valid_until=row["valid_until"].text,
+        release_sha256=row["release_sha256"].text,
+        keyring_sha256=row["keyring_sha256"].text,
+        fingerprints=row["fingerprints"].texts,
+        expired=row.get("expired", False).flag,
     )
-
-
-def _field(row: dict[str, Any], name: str, wanted: type[_T]) -> _T:
-    if name not in row:
-        raise ValueError(f"{name} is missing")
-    value = row[name]
-    if type(value) is not wanted:
-        raise TypeError(f"{name} is {type(value).__name__}, wanted {wanted.__name__}")
-    return value

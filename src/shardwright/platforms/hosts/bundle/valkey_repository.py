@@ -15,7 +15,8 @@ from urllib.parse import urlsplit
 from shardwright.engines.repositories import MAKERS
 from shardwright.engines.version import VersionRange
 from shardwright.errors import ApplyError
-from shardwright.model.signing_keys import MAX_KEY_BYTES, SigningKeys
+from shardwright.model.input_limits import KEY_BYTES
+from shardwright.model.signing_keys import SigningKeys
 from shardwright.platforms.hosts.bundle.apt import Apt, Mirrors
 from shardwright.platforms.hosts.bundle.manifest import VALKEY_REPOSITORY, Signature
 
@@ -98,7 +99,7 @@ def open_repository(repository: str, wanted: VersionRange, debian: Apt) -> Valke
 def _pinned_key(url: str, fingerprints: tuple[str, ...]) -> bytes:
     try:
         with urllib.request.urlopen(url, timeout=_SECONDS) as answer:  # noqa: S310 - the scheme was checked
-            keys = SigningKeys.parse(answer.read(MAX_KEY_BYTES + 1))
+            keys = SigningKeys.parse(answer.read(KEY_BYTES + 1))
     except (OSError, HTTPException, ValueError) as error:
         raise ApplyError("bundle-download", f"could not get {url}: {error}", hint=_HINT) from None
     if others := keys.other_than(fingerprints):

@@ -13,7 +13,8 @@ from dataclasses import dataclass, replace
 from shardwright.engines import VersionRange, engine_of
 from shardwright.engines.repositories import oldest_series
 from shardwright.errors import PlanError
-from shardwright.model.signing_keys import MAX_KEY_BYTES, SigningKeys
+from shardwright.model.input_limits import KEY_BYTES
+from shardwright.model.signing_keys import SigningKeys
 from shardwright.platforms.hosts.blueprint.model import Blueprint, PackageSource
 from shardwright.platforms.hosts.changes.change_script import explain_failure, repository_scripts
 from shardwright.platforms.hosts.changes.plan import engine_fits, packages_for
@@ -109,7 +110,7 @@ class _Inquiry:
         keys, place = self.channel.key, "engine.repository.key"
         if isinstance(keys, str):
             place = keys
-            rows = self._rows("key", "repository_key", place, str(MAX_KEY_BYTES + 1))
+            rows = self._rows("key", "repository_key", place, str(KEY_BYTES + 1))
             try:
                 keys = SigningKeys.parse(base64.b64decode("".join(row[0] for row in rows)))
             except ValueError as error:

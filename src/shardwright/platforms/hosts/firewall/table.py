@@ -10,6 +10,7 @@ import json
 import re
 from collections.abc import Iterable, Iterator, Sequence
 
+from shardwright.model.stored_json import Stored
 from shardwright.platforms.hosts.firewall.rules import Rules, in_order
 from shardwright.rendering import render
 
@@ -35,12 +36,13 @@ def table_text(name: str, rules: Rules) -> str:
 def recorded_rules(comment: str) -> Rules | None:
     """The rules in the comment of a file; None if it is missing or damaged."""
     try:
-        record = json.loads(comment.removeprefix(RECORD))
-        ports = (tuple(sorted(map(int, record[key]))) for key in ("client_ports", "metrics_ports", "bus_ports"))
-        sources = (in_order(map(str, record[key])) for key in ("members", "clients", "metrics"))
-        optional = (in_order(map(str, record.get(key, ()))) for key in ("learned", "destinations"))
+        record = Stored.parse(comment.removeprefix(RECORD))
+        port_lists = (record[key] for key in ("client_ports", "metrics_ports", "bus_ports"))
+        ports = (tuple(sorted(port.count for port in one)) for one in port_lists)
+        sources = (in_order(record[key].texts) for key in ("members", "clients", "metrics"))
+        optional = (in_order(record.get(key, []).texts) for key in ("learned", "destinations"))
         return Rules(*ports, *sources, *optional)  # type: ignore[arg-type]
-    except (ValueError, LookupError, TypeError):
+    except ValueError:
         return None
 
 

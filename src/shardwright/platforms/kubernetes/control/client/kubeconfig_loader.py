@@ -27,11 +27,13 @@ from kubernetes.config.incluster_config import SERVICE_TOKEN_FILENAME, InCluster
 from kubernetes.config.kube_config import ConfigNode, FileOrData, KubeConfigLoader, KubeConfigMerger
 
 from shardwright.errors import ObservationError
+from shardwright.model.input_limits import CONFIGURATION_BYTES
 from shardwright.model.secret import Secret
 from shardwright.platforms.kubernetes.control.client import credential_plugin, oidc
 from shardwright.platforms.kubernetes.control.client.credentials import Login, trusting
 from shardwright.platforms.kubernetes.control.client.http_proxy import is_url, proxy_of
 from shardwright.spec.local_files.file_access import ACCESS_HINT, denial
+from shardwright.spec.local_files.regular_files import read_configuration, require_size
 
 ACCOUNT = Path(SERVICE_TOKEN_FILENAME).parent
 TOKEN_FILE_SECONDS = 60.0
@@ -162,9 +164,10 @@ class _Files(KubeConfigMerger):
 
     def _add(self, path: str) -> None:
         try:
+            require_size(os.path.getsize(path), CONFIGURATION_BYTES)
             self.load_config(path)
         except OSError as error:
-            raise _invalid(path, f"it can't be read: {error}", "look at its owner and mode") from None
+            raise _invalid(path, f"it can't be read: {error.strerror}", "look at its owner, mode and size") from None
         except Exception as error:  # also those of its YAML parser
             if isinstance(error, ConfigException) and str(error).endswith("file is empty"):
                 return
@@ -231,7 +234,7 @@ class _Loader(KubeConfigLoader):
     def _load_token_file(self) -> bool:
         file = Path(self._user.path).parent / self._user["tokenFile"]
         try:
-            token = file.read_text("utf-8").strip()
+            token = read_configuration(file).decode().strip()
         except (OSError, UnicodeDecodeError) as error:
             if "token" in self._user:
                 return False

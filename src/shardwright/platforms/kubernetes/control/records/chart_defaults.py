@@ -6,11 +6,12 @@ install. `stored_password` and `kept_images` do the rest.
 
 from __future__ import annotations
 
-import json
 from dataclasses import dataclass
 from pathlib import Path
 
 from shardwright.errors import PlanError
+from shardwright.model.stored_json import Stored
+from shardwright.spec.local_files.regular_files import read_stored
 
 FORMAT = 1
 
@@ -36,12 +37,10 @@ def read_chart_defaults(spec: Path) -> ChartDefaults:
     """
     file = spec.with_name("chart-defaults.json")
     try:
-        fields = json.loads(file.read_text("utf-8"))
-        if fields["format"] != FORMAT:
-            raise ValueError(f"its format is {fields['format']}, wanted {FORMAT}")
-        return ChartDefaults(fields.get("password", ""), tuple(fields.get("images", ())))
+        fields = Stored.parse(read_stored(file), FORMAT)
+        return ChartDefaults(fields.get("password", "").text, fields.get("images", []).texts)
     except FileNotFoundError:
         return ChartDefaults()
-    except (OSError, ValueError, KeyError, TypeError) as error:
+    except (OSError, ValueError) as error:
         hint = "use the chart and the image of the same version; without Helm, move that file away"
         raise PlanError("chart-unlike", f"{file} can't be read: {error}", hint=hint) from None

@@ -11,6 +11,7 @@ import json
 from collections.abc import Collection, Mapping
 from dataclasses import replace
 
+from shardwright.model.stored_json import Stored
 from shardwright.platforms.kubernetes.control.client.api import Api, Object, if_allowed
 from shardwright.platforms.kubernetes.control.own_objects import read_objects
 from shardwright.platforms.kubernetes.control.records.reconciler_status import IMAGES, status_name
@@ -79,10 +80,9 @@ def _note(api: Api, cluster: str, images: Mapping[str, str]) -> None:
 def _noted_images(api: Api, cluster: str) -> dict[str, str]:
     metadata = (api.get("ConfigMap", status_name(cluster)) or {}).get("metadata", {})
     try:
-        images = json.loads((metadata.get("annotations") or {}).get(IMAGES, "{}"))
+        return Stored.parse((metadata.get("annotations") or {}).get(IMAGES, "{}")).texts_by_name
     except ValueError:
         return {}
-    return images if isinstance(images, dict) else {}
 
 
 def _working_images(sets: Collection[Object]) -> dict[str, str]:

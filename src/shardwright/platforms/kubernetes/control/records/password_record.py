@@ -10,11 +10,11 @@ import json
 from base64 import b64decode, b64encode
 from collections.abc import Mapping
 from dataclasses import dataclass, replace
-from typing import Any
 
 from shardwright.adapters import run_metadata
 from shardwright.errors import PlanError
 from shardwright.model.secret import Secret
+from shardwright.model.stored_json import Stored
 from shardwright.platforms.kubernetes.control.client.api import Api, if_allowed
 from shardwright.platforms.kubernetes.control.records.reconciler_status import create
 from shardwright.platforms.kubernetes.control.records.secrets import deployed_users
@@ -65,10 +65,10 @@ def read_password_record(api: Api, cluster: str) -> PasswordRecord | None:
     if (found := api.get("Secret", name)) is None:
         return None
     try:
-        stored = json.loads(b64decode(found["data"][_FIELD]))
-        if stored["format"] == FORMAT and labels_of(found).get(MARK) == cluster:
-            return PasswordRecord({user: _history(one) for user, one in stored["users"].items()}, int(stored["keep"]))
-    except (LookupError, ValueError, TypeError, AttributeError):
+        stored = Stored.parse(b64decode(Stored(found)["data"][_FIELD].text), FORMAT)
+        if labels_of(found).get(MARK) == cluster:
+            return PasswordRecord({user: _history(one) for user, one in stored["users"].items()}, stored["keep"].count)
+    except ValueError:
         pass
     text = f"Secret {name} is not the record of passwords that this version of shardwright writes"
     hint = f"if no password is changing, and nobody else needs it:  kubectl delete secret -n {api.namespace} {name}"
@@ -86,12 +86,12 @@ def write_password_record(api: Api, cluster: str, record: PasswordRecord) -> Non
         api.patch("Secret", name, {"data": data})
 
 
-def _history(fields: Mapping[str, Any]) -> PasswordHistory:
+def _history(fields: Stored) -> PasswordHistory:
     old = (
-        OldPassword(Secret(one["password"]), None if one["since"] is None else int(one["since"]))
+        OldPassword(Secret(one["password"].text), None if one["since"].value is None else int(one["since"].seconds))
         for one in fields["old"]
     )
-    return PasswordHistory(Secret(fields["wanted"]), Secret(fields["used"]), tuple(old))
+    return PasswordHistory(Secret(fields["wanted"].text), Secret(fields["used"].text), tuple(old))
 
 
 def _fields(history: PasswordHistory) -> dict[str, object]:

@@ -1,0 +1,187 @@
+"""A place with many sets: what commands read and keep in memory, and that a bad set concerns only itself."""
+
+import json
+import os
+import tracemalloc
+from dataclasses import replace
+
+import pytest
+from click.testing import CliRunner
+from tests.kit.backups.written_sets import write_set
+
+from shardwright.app.backup.chosen_set import chosen_set
+from shardwright.app.backup.freshness import observe
+from shardwright.app.backup.old_sets import OldSets
+from shardwright.app.options.parse_request import parse_request
+from shardwright.app.session import Session
+from shardwright.backups.control import backup_directory
+from shardwright.backups.control.backup_directory import read_set
+from shardwright.backups.control.store import delete_backup, open_store
+from shardwright.backups.manifest import to_json
+from shardwright.errors import ObservationError
+from shardwright.frontends.cli import main
+from shardwright.model.backup import SnapshotCounts
+from shardwright.model.backup_owner import Owner
+from shardwright.model.backup_place import Remote
+from shardwright.model.progress import no_progress
+from shardwright.model.run import Command
+from shardwright.model.slots import SlotSet
+
+OWNER, STAGING, MOVED = (Owner("cache", {"host:6379": f"192.0.2.{n}:6379"}) for n in (1, 2, 3))
+KEYS = (5462, 5461, 5461)
+FEW, MANY = 5, 45
+
+
+def write_sets(place, count):
+    """Sets with a key in each slot, one a year. Their manifests have 34 kB."""
+    for year in range(2031, 2031 + count):
+        name = f"cache-{year}0101T000000Z-0000"
+        folder = write_set(place, 1, KEYS, owner=OWNER).rename(place / name)
+        backup = read_set(folder)
+        shards = tuple(replace(shard, slot_counts=" ".join("1" * len(shard.slots))) for shard in backup.shards)
+        (folder / "manifest.json").write_text(to_json(replace(backup, name=name, shards=shards)))
+    return place
+
+
+@pytest.fixture(scope="module")
+def places(tmp_path_factory):
+    return {count: write_sets(tmp_path_factory.mktemp("sets"), count) for count in (FEW, MANY)}
+
+
+def listing(place, *options):
+    return CliRunner().invoke(main, ["backup", "list", str(place), *options], catch_exceptions=False).stdout
+
+
+def choose(place, owner):
+    with chosen_set(place, owner, parse_request(Command.RESTORE, {"from_backup": place}), no_progress) as (source, _):
+        assert source.folder == max(place.iterdir())
+
+
+def keep_all(place):
+    OldSets(Session(None, None, None, warn=pytest.fail), place, read_set(max(place.iterdir())), 1_000).delete()
+
+
+def delete_oldest(place):
+    delete_backup(write_set(place, 1, KEYS, owner=OWNER).rename(place / "cache-19990101T000000Z-0000"))
+
+
+COMMANDS = {
+    "list": listing,
+    "verify": lambda place: observe(OWNER, place),
+    "verify-without-own-set": lambda place: observe(STAGING, place),
+    "restore": lambda place: choose(place, OWNER),
+    "restore-to-new-hosts": lambda place: choose(place, MOVED),
+    "keep": keep_all,
+    "delete": delete_oldest,
+}
+
+
+def peak_of(command, place):
+    tracemalloc.start()
+    try:
+        command(place)
+        return tracemalloc.get_traced_memory()[1]
+    finally:
+        tracemalloc.stop()
+
+
+@pytest.mark.parametrize("name", COMMANDS)
+def test_a_further_set_takes_only_the_memory_of_its_name_or_row(places, name):
+    COMMANDS[name](places[FEW])  # for its imports
+    growth = peak_of(COMMANDS[name], places[MANY]) - peak_of(COMMANDS[name], places[FEW])
+    assert growth / (MANY - FEW) < 2_000
+
+
+def test_verify_reads_only_the_newest_manifest(places, monkeypatch):
+    paths, read = [], backup_directory.read_stored
+    monkeypatch.setattr(backup_directory, "read_stored", lambda path: paths.append(path) or read(path))
+    state = observe(OWNER, places[MANY])
+    assert state.backup == "cache-20750101T000000Z-0000"
+    assert [path.parent.name for path in paths if path.name == "manifest.json"] == [state.backup]
+
+
+def test_the_manifest_of_the_largest_cluster_is_far_below_the_limit(places):
+    backup = read_set(max(places[FEW].iterdir()))
+    seats = {f"cache-{n}.prod.example.com:6379": f"[2001:db8::{n}]:6379" for n in range(2_000)}
+    shards = []
+    for number, seat in enumerate(seats):
+        slots = SlotSet.of(*range(number, 16_384, 2_000))
+        counts = {"counts": SnapshotCounts(10**10, 10**10, 0), "slot_counts": " ".join(["1000000000"] * len(slots))}
+        shards.append(replace(backup.shards[0], node=seat, slots=slots, **counts))
+    assert len(to_json(replace(backup, shards=tuple(shards), owner=Owner("cache", seats)))) < 2_000_000
+
+
+def wrong_type(manifest):
+    manifest.write_text(json.dumps(json.loads(manifest.read_text()) | {"made": None}))
+
+
+def pipe(manifest):
+    manifest.unlink()
+    os.mkfifo(manifest)
+
+
+@pytest.mark.parametrize(
+    ("damage", "fault"),
+    [
+        (wrong_type, "manifest.json: made is null, wanted text"),
+        (pipe, "manifest.json: no regular file"),
+        (lambda manifest: os.truncate(manifest, 1 << 32), "manifest.json: more than 16,777,216 bytes"),
+        (lambda manifest: manifest.with_name("shard-2.rdb").unlink(), "a file is missing, or has another size"),
+    ],
+)
+def test_the_list_says_what_is_wrong_with_a_set(tmp_path, damage, fault):
+    bad, good = (write_set(tmp_path, day, KEYS) for day in (1, 2))
+    damage(bad / "manifest.json")
+    first, second = listing(tmp_path).splitlines()
+    assert first == f"{bad}  incomplete: it can't be restored ({fault})"
+    assert second.startswith(f"{good}  2026-01-02T00:00:00Z  16,384 keys")
+    assert json.loads(listing(tmp_path, "--json"))["backups"][0] == {
+        "path": str(bad),
+        "complete": False,
+        "fault": fault,
+    }
+
+
+def test_a_renamed_set_is_ordered_by_its_manifest(tmp_path):
+    first, second, third = (write_set(tmp_path, day, KEYS) for day in (1, 2, 3))
+    second = second.rename(tmp_path / "before-the-upgrade")
+    assert [listed.folder for listed in open_store(tmp_path).newest_first()] == [third, second, first]
+
+
+class Storage:
+    """The storage of hosts. `failures` says how many more reads of each set fail."""
+
+    def __init__(self, directory, failures):
+        self.directory, self.failures = directory, failures
+
+    def sizes(self, _):
+        return {
+            one.name: {file.name: file.stat().st_size for file in one.iterdir()} for one in self.directory.iterdir()
+        }
+
+    def read(self, path, *_):
+        name = path.split("/")[-2]
+        if self.failures.get(name):
+            self.failures[name] -= 1
+            raise ObservationError("backups-unreadable", f"{name}: Input/output error")
+        yield (self.directory / name / "manifest.json").read_bytes()
+
+
+def remote_faults(directory, *failures):
+    """What a remote says about three sets, the newest first, if so many reads of each fail."""
+    names = [write_set(directory, day, KEYS).name for day in (3, 2, 1)]
+    place = Remote("hosts", "/backups", Storage(directory, dict(zip(names, failures, strict=True))))
+    return [listed.fault.rpartition(": ")[2] for listed in open_store(place).newest_first()]
+
+
+def test_a_remote_manifest_that_cannot_be_read_hides_no_other(tmp_path):
+    assert remote_faults(tmp_path, 9, 0, 9) == ["Input/output error", "", "Input/output error"]
+
+
+def test_a_short_outage_of_a_remote_passes_over_no_set(tmp_path):
+    assert remote_faults(tmp_path, 1, 0, 0) == ["", "", ""]
+
+
+def test_a_remote_that_gives_no_manifest_is_unreadable(tmp_path):
+    with pytest.raises(ObservationError, match="backups-unreadable"):
+        remote_faults(tmp_path, 9, 9, 9)
