@@ -75,15 +75,15 @@ def snapshot_options(product: str, version: str, *, from_disk: bool) -> tuple[Co
     return tuple(("REPLCONF", *option) for option in options)
 
 
-def send_snapshot_with(setting: str, value: str, usual: str) -> tuple[Command, ...]:
-    """`SEND_SNAPSHOT`, with another value of a setting for that command only. Only the snapshot is answered.
+def send_snapshot_with(change: Command, undo: Command) -> tuple[Command, ...]:
+    """`SEND_SNAPSHOT`, between a change of a setting and its undoing. Only the snapshot is answered.
 
     Send these commands in one write. The server then runs them in a row, so it restores the setting even if the sender
     is killed. A transaction can't contain SYNC. The other replies are skipped, because a server refuses SYNC while a
     reply is pending, and afterwards drops a replica that causes one.
     """
     skip_reply: Command = ("CLIENT", "REPLY", "SKIP")
-    return skip_reply, config_set(setting, value), SEND_SNAPSHOT, skip_reply, config_set(setting, usual)
+    return skip_reply, change, SEND_SNAPSHOT, skip_reply, undo
 
 
 def load_function(code: bytes, *, replace: bool = False) -> Command:

@@ -12,12 +12,12 @@ from shardwright.members.replication.resync import USUAL_DELAY
 from shardwright.model.seat import Seat
 from shardwright.model.wire import Command, ReplyError, Silence
 from shardwright.ports import TIMEOUT, Transport
-from shardwright.server.commands import SEND_REPLIES, SEND_SNAPSHOT, config_set, send_snapshot_with, snapshot_options
+from shardwright.server.commands import SEND_REPLIES, SEND_SNAPSHOT, send_snapshot_with, snapshot_options
 from shardwright.server.replies import product_of
 from shardwright.server.temporary_settings import COPY_AT_ONCE
 
 _READ_DELAY: Command = ("CONFIG", "GET", COPY_DELAY)
-_SET_USUAL_DELAY = config_set(COPY_DELAY, str(USUAL_DELAY))
+_SET_USUAL_DELAY = COPY_AT_ONCE.command(str(USUAL_DELAY))
 
 
 def request_snapshot(stream: SnapshotStream, seat: Seat, transport: Transport, *, from_disk: bool) -> None:
@@ -33,7 +33,7 @@ def request_snapshot(stream: SnapshotStream, seat: Seat, transport: Transport, *
         stream.receive([SEND_SNAPSHOT])
         return
     try:
-        stream.receive(send_snapshot_with(*COPY_AT_ONCE.pair, usual=str(USUAL_DELAY)))
+        stream.receive(send_snapshot_with(COPY_AT_ONCE.command(), _SET_USUAL_DELAY))
     except (OSError, SnapshotRefused):
         _restore_delay(seat, transport)
         raise
