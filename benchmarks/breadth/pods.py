@@ -118,6 +118,8 @@ def reconciler(pods: Pods, *, is_at_rest: bool) -> Iterator[tuple[Deployment, Wo
     def work() -> None:
         end = clock.now() + REST * (wanted + 1)
         while clock.now() < end and (is_at_rest or deploys() < wanted):
+            deployment.api.reads.clear()  # the fake's lists would look like a leak
+            deployment.api.writes.clear()
             observer.follow_roles()
             for _ in range(int(ASK_EVERY)):  # a step pauses for a second
                 loop._step()
