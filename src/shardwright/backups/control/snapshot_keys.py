@@ -33,7 +33,7 @@ local function flush() -- Lua is slow to build long strings
 end
 if #keys == 0 then cursor, keys = unpack(call('SCAN', cursor, 'COUNT', ARGV[3], 'MATCH', ARGV[5])) end
 for _, key in ipairs(keys) do
-    if size > most then
+    if most > 0 and size > most then
         left[#left + 1] = key
     else
         local expires, memory, value = call('PEXPIRETIME', key), call('MEMORY', 'USAGE', key) or 0, ''
