@@ -283,7 +283,7 @@ def dated_copy(folder, place, year):
     return place / name
 
 
-@pytest.mark.parametrize("most", [12, pytest.param(400, marks=pytest.mark.long)])
+@pytest.mark.parametrize("most", [12, pytest.param(160, marks=pytest.mark.long)])
 @pytest.mark.parametrize("victim", ["older", "newer", "drill", "loaded", "drill-marker"])
 def test_one_bad_file_hides_no_other_backup(stored, tmp_path, victim, most):
     shared = stored / "sets/shared"

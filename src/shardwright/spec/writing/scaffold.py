@@ -177,12 +177,12 @@ def head_lines(name: str, engine: str, shards: int, replicas: int, mode: Mode) -
 
 def _require_size(shards: int, replicas: int) -> None:
     """The text has a port for each server, so these numbers can't wait for the check of the file."""
-    for option, number, allowed in (("--shards", shards, SHARD_RANGE), ("--replicas", replicas, REPLICA_RANGE)):
+    for name, number, allowed in (("shards", shards, SHARD_RANGE), ("replicas", replicas, REPLICA_RANGE)):
         if not allowed.low <= number <= allowed.high:
-            raise SpecError([Problem(allowed.code, "", f"{number:,}"[:60], allowed.wanted)], file=option)
+            raise SpecError([Problem(allowed.code, name, f"{number:,}"[:60], allowed.wanted)], file="init")
     if (servers := shards * (1 + replicas)) > VALKEY_SERVERS:
         found = f"{shards} x (1 + {replicas}) = {servers:,} servers"
-        raise SpecError([Problem("too-many-nodes", "", found, f"at most {VALKEY_SERVERS:,}")], file="--shards")
+        raise SpecError([Problem("too-many-nodes", "shards", found, f"at most {VALKEY_SERVERS:,}")], file="init")
 
 
 def _parsed(hosts: Sequence[str | FoundHost]) -> list[FoundHost]:
