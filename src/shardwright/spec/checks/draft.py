@@ -278,7 +278,8 @@ def _items(made: Draft, name: str, value: list[object]) -> None:
     if name == "hosts":
         # Later checks go through each server.
         if (servers := sum(len(host.ports) or host.instances for _, host in items)) > LISTED_SERVERS:
-            wanted, hint = f"at most {LISTED_SERVERS:,}, also with those that leave", "lower instances"
+            wanted = f"at most {LISTED_SERVERS:,}, also with those that leave"
+            hint = "give the hosts fewer instances or ports"
             made.refuse("too-many-nodes", (name,), f"{servers:,} servers", wanted, hint, key=True)
             return
         made.hosts, made.hosts_complete = items, len(items) == len(value)
