@@ -57,7 +57,7 @@ IMAGE_FILE_BYTES = 1 << 30
 RECORD_BYTES = 16 << 20
 """The manifest of a backup, or another record of ours. That of 2,000 shards has under 2 MB."""
 PLAN_BYTES = 100 << 20
-"""A step takes about 200 bytes. The most steps come from a removal: each server that stays forgets each that leaves."""
+"""A step takes about 120 bytes. The most steps come from a removal: each server that stays forgets each that leaves."""
 
 
 def path_excess(path: str) -> tuple[str, str] | None:
