@@ -83,7 +83,7 @@ def blueprint(
     site = replace(site, selinux=selinux, user_namespaces=user_namespaces, version=version, lacked_rules=lacked_rules)
     listeners = spec.listeners.on(site.host.address) if is_ip(site.host.address) else ()
     kernel = _kernel(spec, listeners, "madvise" if huge_pages else "never") if site.user else ()
-    seats = {seat: at for seat, at in sorted(endpoints.items()) if seat.host == host}
+    seats = {seat: endpoints[seat] for seat in sorted(seat for seat in endpoints if seat.host == host)}
     peers = {seat.name: (at.host, at.port) for seat, at in endpoints.items()}
     running = [
         _running(site, seat, at, process, certificates, kept_certificate, peers)

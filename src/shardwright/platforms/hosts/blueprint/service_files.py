@@ -82,6 +82,8 @@ def scripts(site: HostValues, running: Sequence[Running]) -> tuple[File, ...]:
 
 def _in_primary_zone(site: HostValues) -> list[str]:
     """The servers in the primary zone, as ``address:port`` with each port under which their peers may list them."""
+    if not site.spec.primary_zone:
+        return []
     addresses = []
     for seat, endpoint in endpoints_of(site.spec).items():
         if seat.in_primary_zone:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 from dataclasses import dataclass, replace
+from functools import cache
 from ipaddress import ip_address
 
 from shardwright.engines.coordinator import coordinator_port, has_coordinator
@@ -151,7 +152,13 @@ def service_files(blueprint: Blueprint) -> tuple[File, ...]:
 
 def _addresses(host: HostSpec) -> tuple[str, ...]:
     """The addresses that other hosts may see when this one connects."""
-    return tuple(str(ip_address(address)) for address in host.addresses if is_ip(address))
+    return _ips_among(host.addresses)
+
+
+@cache
+def _ips_among(addresses: tuple[str, ...]) -> tuple[str, ...]:
+    """Cached, because the rules of each host name all others."""
+    return tuple(str(ip_address(address)) for address in addresses if is_ip(address))
 
 
 def _ports(spec: ClusterSpec, blueprint: Blueprint) -> dict[str, list[int]]:
