@@ -35,8 +35,12 @@ def text_of(reply: Reply) -> str:
 
 def parse_fields(text: str) -> dict[str, str]:
     """Parse `name:value` lines, as in INFO and CLUSTER INFO. Other lines are skipped."""
-    pairs = (line.partition(":") for line in text.splitlines() if not line.startswith("#"))
-    return {name: value for name, colon, value in pairs if colon}
+    fields = {}
+    for line in text.splitlines():
+        name, colon, value = line.partition(":")
+        if colon and line[0] != "#":
+            fields[name] = value
+    return fields
 
 
 def parse_info(reply: Reply) -> dict[str, str]:

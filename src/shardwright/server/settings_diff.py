@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
+from functools import lru_cache
 
 from shardwright.engines import engine_of, same
 from shardwright.engines import is_live as engine_is_live
@@ -27,8 +28,12 @@ def is_live(name: str, product: str, version: str) -> bool:
 
 def _holds(name: str, value: str, found: Mapping[str, str], product: str, version: str) -> bool:
     seen = found.get(name.lower())
-    if seen is None:
-        return False
+    return seen is not None and _is_same(name, value, seen, product, version)
+
+
+@lru_cache(maxsize=4_096)
+def _is_same(name: str, value: str, seen: str, product: str, version: str) -> bool:
+    """Most servers have the same values, and each plan compares them all."""
     try:
         return same(engine_of(product), Version.parse(version), name, value, seen)
     except SpecError:

@@ -116,10 +116,10 @@ def _node(view: NodeView, addresses: Mapping[NodeId, tuple[str, int]]) -> NodeSt
 def _strangers(views: Mapping[Seat, NodeView], asked: frozenset[NodeId]) -> tuple[StrangerState, ...]:
     seen: dict[NodeId, list[tuple[Seat, PeerView]]] = defaultdict(list)
     for seat, view in views.items():
+        outdated = _outdated_slots(view, views.values())
         for peer in view.peers:
             if peer.id not in asked and not peer.handshake:
-                slots = peer.slots - _outdated_slots(view, views.values())
-                seen[peer.id].append((seat, replace(peer, slots=slots)))
+                seen[peer.id].append((seat, replace(peer, slots=peer.slots - outdated) if outdated else peer))
     return tuple(_stranger(node_id, lines, views) for node_id, lines in sorted(seen.items()))
 
 

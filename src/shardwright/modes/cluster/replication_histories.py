@@ -36,8 +36,10 @@ def awaits_other_history(node: NodeState, state: ClusterState) -> bool:
 
     It may be a former primary that has deleted its keys. A replica can't be told to drop its history.
     """
-    primary = state.by_id.get(node.primary_id) if node.primary_id else None
-    if primary is None or not primary.slots or node.view.primary_link_up:
+    if node.primary_id is None or node.view.primary_link_up:
+        return False
+    primary = state.by_id.get(node.primary_id)
+    if primary is None or not primary.slots:
         return False
     if node.view.history in (primary.view.history, primary.view.former_history):
         return False

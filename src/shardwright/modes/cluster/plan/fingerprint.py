@@ -13,6 +13,7 @@ nodes. Settings are stored as digests so that their values do not end up in a fi
 from __future__ import annotations
 
 from collections.abc import Mapping
+from functools import lru_cache
 from typing import Any
 
 from shardwright.model.saved_plan import digest
@@ -49,9 +50,7 @@ def basis(topology: Topology, state: ClusterState) -> Basis:
             "misplaced": sorted(node.misplaced),
             "holds_keys": bool(view.keys),
             "stray": sorted(view.stray),
-            "settings": {
-                name: digest(value)[:12] for name, value in sorted(view.settings.items()) if name not in _LEFT_OUT
-            },
+            "settings": {name: _short(value) for name, value in sorted(view.settings.items()) if name not in _LEFT_OUT},
         }
     return {
         "wanted": _wanted(topology),
@@ -62,6 +61,12 @@ def basis(topology: Topology, state: ClusterState) -> Basis:
     }
 
 
+@lru_cache(maxsize=1_024)
+def _short(value: str) -> str:
+    """The digest of a setting. Most servers have the same values."""
+    return digest(value)[:12]
+
+
 def _wanted(topology: Topology) -> dict[str, Any]:
     shares = [(f"maxmemory on {own.host}", dict(own.settings)["maxmemory"]) for own in topology.by_host]
     # Plans that were saved without the option don't have its key.
@@ -70,7 +75,7 @@ def _wanted(topology: Topology) -> dict[str, Any]:
         "name": topology.name,
         "shards": [[s.name, s.quota, [str(n) for n in s.members]] for s in topology.shards],
         "spares": sorted(str(n) for n in topology.spares),
-        "settings": {name: digest(value)[:12] for name, value in sorted((*topology.live, *topology.settings, *shares))},
+        "settings": {name: _short(value) for name, value in sorted((*topology.live, *topology.settings, *shares))},
         "even_primaries": topology.even_primaries,
         **asked,
     }

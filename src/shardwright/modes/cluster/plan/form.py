@@ -12,6 +12,7 @@ lower epochs than primaries, because servers ignore messages of a node as outdat
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
+from itertools import chain
 
 from shardwright.members.replication.held_servers import awaits_first_copy
 from shardwright.members.settings.setting_trials import BYTES_A_SECOND
@@ -60,8 +61,8 @@ def prepare_phase(topology: Topology, state: ClusterState, assignment: Assignmen
     If no node has keys, also change some settings temporarily. The nodes do not meet yet.
     """
     steps: list[Step] = [*_epochs(topology, state), *abandoned_restores(state), *_slots(assignment)]
-    meetings = (*_within_shards(topology, state, assignment), *_between_shards(topology, state, assignment))
-    if (steps or meetings) and not any(node.view.keys for node in state.nodes.values()):
+    meetings = chain(_within_shards(topology, state, assignment), _between_shards(topology, state, assignment))
+    if not any(node.view.keys for node in state.nodes.values()) and (steps or any(meetings)):
         steps += _temporary(topology, state, assignment)
     return Phase("prepare", tuple(steps), Until.PREPARED, 20.0, aim=Aim.PREPARE) if steps else None
 
@@ -277,7 +278,7 @@ def _know_each_other(one: NodeState, other: NodeState) -> bool:
 
 
 def _knows_address_of(one: NodeState, other: NodeState) -> bool:
-    return other.id in one.knows - one.misplaced
+    return other.id in one.knows and other.id not in one.misplaced
 
 
 def _seeds(topology: Topology, groups: Sequence[frozenset[Seat]], assignment: Assignment) -> list[Seat]:

@@ -72,7 +72,8 @@ def _share_out(
     owned = {e: (node.slots - handed) | arriving.get(e, SlotSet()) for e, node in state.nodes.items()}
     shares: dict[Seat, SlotSet] = {}
     ours = set(primaries.values())
-    for seat, slots in (*_slots_with_keys(state, free, ours), *_given_up(state, ours)):
+    given_up = _given_up(state, ours) if free else ()  # that reads each line of each view
+    for seat, slots in (*_slots_with_keys(state, free, ours), *given_up):
         back = slots & free
         free -= back
         if back:
