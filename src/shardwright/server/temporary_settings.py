@@ -81,6 +81,9 @@ COPY_ON_REQUEST = TemporarySetting(
     "repl-diskless-sync-max-replicas", "1", "first sync or restart", Undo.ANY_RUN, "0", sharded=True
 )
 """Lets a held server feed replicas in spite of its endless delay, and spares a restarted replica the usual one."""
+NO_COPY_DELAY = TemporarySetting(
+    "repl-diskless-sync-delay", "0", "start or restart", Undo.ANY_RUN, "5", sharded=True, beside=COPY_ON_REQUEST.pair
+)
 NO_CLIENT_LIMIT = TemporarySetting("maxmemory-clients", "137000000000000", "move, restore or import", Undo.ANY_RUN, "0")
 STOPPING = TemporarySetting("acllog-max-len", "137", "stop", Undo.ANY_RUN, "128")
 """Only a mark, which ends with the process. It also says that a pause of writes is that of a stop, and safe to end."""
@@ -120,8 +123,8 @@ only in memory, so they end together.
 
 TABLE = (
     *(WRITES_WAIT, RARE_PINGS, PREFERRED_REPLICA, NO_LAST_SAVE, FAST_GOSSIP, CLOSING_LINKS, *STOP_FENCE, STOPPING),
-    *(NODE_TIMEOUT, NO_ELECTIONS, COPY_AT_ONCE, COPY_ON_REQUEST, HIDDEN, REPLICA_MIGRATION, DOWN_AFTER),
-    *(LAST_SAVE, FENCE, FENCE_LAG, NO_CLIENT_LIMIT, *WHILE_RESTORING),
+    *(NODE_TIMEOUT, NO_ELECTIONS, COPY_AT_ONCE, NO_COPY_DELAY, COPY_ON_REQUEST, HIDDEN, REPLICA_MIGRATION),
+    *(DOWN_AFTER, LAST_SAVE, FENCE, FENCE_LAG, NO_CLIENT_LIMIT, *WHILE_RESTORING),
 )
 """In the order of undoing: a row comes before the one that it is `beside`."""
 

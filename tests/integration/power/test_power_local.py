@@ -260,3 +260,19 @@ def test_a_start_after_a_crash_of_all_lets_the_guard_find_the_newest_data(local)
     local.end()
     assert says(done := local.shardwright("start", "."), 0, "start all others"), done
     assert [at(port).get("kept") for port in local.ports[:3]] == ["1"] * 3
+
+
+@pytest.mark.long
+def test_a_restart_spares_full_syncs_the_delay_and_restores_it(local):
+    local.write(local.spec("persistence: {aof: true}"))
+    assert (done := local.shardwright("deploy", ".")).proved, done
+    logs = [*local.base.rglob("*.log")]
+    for log in logs:
+        log.write_text("")
+    assert (done := local.shardwright("restart", ".")).proved, done
+    lines = "".join(log.read_text() for log in logs)
+    assert lines.count("Starting BGSAVE for SYNC") == 6
+    assert "Delay next BGSAVE" not in lines
+    for port in local.ports:
+        settings = at(port).config_get("repl-diskless-sync-*")
+        assert settings == {"repl-diskless-sync-delay": "5", "repl-diskless-sync-max-replicas": "0"}

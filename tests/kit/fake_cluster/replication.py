@@ -218,16 +218,14 @@ def _synchronise(s: FakeServer, target: FakeServer) -> None:
     _await_delay(feed)
 
 
-def _await_delay(feed: Feed) -> None:
-    """Begin a full copy after the primary's delay. An endless one may be changed meanwhile."""
+def _await_delay(feed: Feed, waited: int = 0) -> None:
+    """Begin a full copy after the primary's delay, which may be changed meanwhile."""
     primary = feed.primary
-    delay = primary.settings["repl-diskless-sync-delay"]
-    if primary.settings["repl-diskless-sync-max-replicas"] == "1":
-        delay = "0"
-    if delay != ENDLESS:
-        primary.clock.after(int(delay) + primary.cluster.delay(), partial(_transfer, feed))
+    delay = int(primary.settings["repl-diskless-sync-delay"])
+    if waited >= delay or primary.settings["repl-diskless-sync-max-replicas"] == "1":
+        primary.clock.after(primary.cluster.delay(), partial(_transfer, feed))
     elif feed.alive:
-        primary.clock.after(1.0, partial(_await_delay, feed))
+        primary.clock.after(1.0, partial(_await_delay, feed, waited + 1))
 
 
 def _format(s: FakeServer) -> int:

@@ -47,6 +47,7 @@ from shardwright.modes.cluster.control.observation.read_restart_needs import (
 )
 from shardwright.modes.cluster.control.observation.used_spares import with_used_spares
 from shardwright.modes.cluster.control.phases.carry_out import PhaseRunner
+from shardwright.modes.cluster.control.phases.sync_delay import AwaitedSyncs
 from shardwright.modes.cluster.control.phases.wait import PhaseWait, not_whole
 from shardwright.modes.cluster.control.proof import RunResult, prove
 from shardwright.modes.cluster.election_times import failed_flag_limit
@@ -297,14 +298,20 @@ def _await_copies(topology: Topology, context: RunContext) -> ClusterState:
     patience = WHOLE_LIMIT + failed_flag_limit(topology)
     wait = Wait(context.clock, patience, 0.1, longest_pause=1.0, progress=context.progress, phase="wait for all nodes")
     wait.work = ServerWork(context.transport, topology.nodes)
-    for _ in wait:
-        state = read_state(topology, context.transport)
-        unmet = not_whole(topology, state)
-        if not unmet:
-            break
-        seat, lack = next(iter(unmet.items()))
-        wait.tell(f"{seat}: {lack}")
-    return state
+    syncs = AwaitedSyncs(context.transport)
+    try:
+        for _ in wait:
+            state = read_state(topology, context.transport)
+            unmet = not_whole(topology, state)
+            if not unmet:
+                break
+            syncs.expect(state)
+            syncs.hasten()
+            seat, lack = next(iter(unmet.items()))
+            wait.tell(f"{seat}: {lack}")
+    finally:
+        is_outdated = syncs.restore()
+    return read_state(topology, context.transport) if is_outdated else state
 
 
 def _held(topology: Topology, state: ClusterState) -> str:

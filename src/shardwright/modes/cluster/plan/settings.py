@@ -14,7 +14,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
 
-from shardwright.members.settings.leftovers import lost_defaults
+from shardwright.members.settings.leftovers import leftovers, lost_defaults
 from shardwright.members.settings.setting_trials import setting_phases, setting_steps, untried_settings
 from shardwright.model.plan import Configure, Phase, steps_of
 from shardwright.model.seat import Seat
@@ -82,4 +82,5 @@ def _wanted(topology: Topology, state: ClusterState, node: NodeView) -> dict[str
     forming = {row.name: value for row, value in forming_settings(topology).items()}
     lent = forming if all(now.get(n) == value for n, value in forming.items()) else {}
     lent |= {name: now[name] for name in (allow_replica_migration.SETTING,) if name in now}
+    lent |= dict(row.pair for row in leftovers(topology, now, sharded=True))
     return defaults | {n: v for n, v in wanted.items() if n in lent and now.get(n) == lent[n]}

@@ -38,7 +38,8 @@ from shardwright.modes.cluster.control.phases.diagnose import bus_error, unmet_e
 from shardwright.modes.cluster.control.phases.elections import Elections
 from shardwright.modes.cluster.control.phases.leave import await_clients
 from shardwright.modes.cluster.control.phases.refused_steps import already_done, may_retry, refused_error
-from shardwright.modes.cluster.control.phases.restart import changed_role, delaying_primaries, syncing_at_once
+from shardwright.modes.cluster.control.phases.restart import changed_role
+from shardwright.modes.cluster.control.phases.sync_delay import delaying_primaries, syncing_at_once
 from shardwright.modes.cluster.control.phases.wait import PhaseWait
 from shardwright.modes.cluster.state import ClusterState
 from shardwright.modes.cluster.topology import Topology
@@ -72,11 +73,7 @@ class PhaseRunner:
             return None
         refresher = ViewRefresher(phase, before, self.topology, self.context)
         with self.context.frame.running(phase, stepwise=True) as progress:
-            if primaries := delaying_primaries(phase, before):
-                with syncing_at_once(primaries, self.context.transport):
-                    self._send_and_wait(phase, before, progress, refresher, last=last)
-                after = None  # the last look has seen the temporary setting
-            else:
+            with syncing_at_once(delaying_primaries(phase, before), self.context.transport):
                 after = self._send_and_wait(phase, before, progress, refresher, last=last)
             refresher.finish(after)
         if repair := shrink_phase(phase, before.views, before.links):

@@ -8,6 +8,7 @@ progress, or when most nodes know all others. `plan.gossip_repair` plans the rep
 from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Mapping, Sequence
+from contextlib import suppress
 from dataclasses import dataclass
 
 from shardwright.model.plan import Meet, Phase, PhaseKind
@@ -120,6 +121,7 @@ class JoinWait:
         if most_know:
             old = self._to_mend({e: views[e] for e in unsure if e in views})
             self._unsure = {node for _, node in self._old} | ignorant
+        self.repaired()
         return self._planned({e: views[e] for e in stalled if e in views}, old, self._not_ok() if most_know else ())
 
     def introduce_again(self, lacking: Collection[Seat]) -> Phase | None:
@@ -131,11 +133,16 @@ class JoinWait:
         self._met |= {(step.node, step.peer): now for step in steps}
         return Phase("introduce again", tuple(steps), self._phase.until, self._phase.limit, PhaseKind.REPAIR)
 
-    def refresh(self, nodes: Collection[Seat]) -> Phase | None:
-        """The repair that is due for nodes that know all others but have outdated views of them, if any."""
+    def refresh(self, state: ClusterState, nodes: Collection[Seat]) -> Phase | None:
+        """The repair that is due for nodes that know all others but have outdated views of them in `state`, if any."""
         if not nodes or self._clock.now() < self._repair_from:
             return None
-        return self._planned({}, self._to_mend(self._views(nodes)), ())
+        self.repaired()
+        return self._planned({}, self._to_mend(self._views_in(state, nodes)), ())
+
+    def refresh_few(self, state: ClusterState, nodes: Collection[Seat]) -> Phase | None:
+        """Like `refresh`, for the nodes of a few shards. It does not put off the repair of the others."""
+        return self._planned({}, outdated_views(self._truth, self._views_in(state, nodes)), ())
 
     def repaired(self) -> None:
         """Note that a repair was sent. The next one is due after `REPAIR_EVERY`."""
@@ -157,7 +164,6 @@ class JoinWait:
         self._hastened |= set(not_ok)
         if repair is not None:
             self._met |= {(step.node, step.peer): now for step in repair.steps if isinstance(step, Meet)}
-        self.repaired()
         return repair
 
     def _to_mend(self, views: Mapping[Seat, Sequence[PeerView]]) -> Sequence[Pair]:
@@ -178,19 +184,26 @@ class JoinWait:
         return {seat for seat, summary in self._summaries.items() if summary.lack is Lack.NOT_OK} - self._hastened
 
     def _views(self, nodes: Iterable[Seat]) -> dict[Seat, list[PeerView]]:
-        """The peers that each of these nodes lists. Leaves out unknown peers, and nodes that have a new ID."""
+        """Ask these nodes which peers they list."""
         asked: dict[Seat, Sequence[Command]] = {e: [("CLUSTER", "NODES")] for e in nodes}
         if not asked:
             return {}
+        lists = {}
+        for seat, answer in self._transport.ask(asked, timeout=TIMEOUT).items():
+            if not isinstance(answer, Silence):
+                with suppress(Unreadable):
+                    lists[seat] = parse_nodes(text_of(answer[0]))
+        return self._known_peers(lists)
+
+    def _views_in(self, state: ClusterState, nodes: Collection[Seat]) -> dict[Seat, list[PeerView]]:
+        lists = {seat: (view.myself, view.peers) for seat, view in state.views.items() if seat in nodes}
+        return self._known_peers(lists)
+
+    def _known_peers(self, lists: Mapping[Seat, tuple[PeerView, Sequence[PeerView]]]) -> dict[Seat, list[PeerView]]:
+        """The peers in each node's list. Leaves out unknown peers, and nodes that have a new ID."""
         ids = {part.seat: node_id for node_id, part in self._truth.items()}
         found = {}
-        for seat, answer in self._transport.ask(asked, timeout=TIMEOUT).items():
-            if isinstance(answer, Silence):
-                continue
-            try:
-                myself, peers = parse_nodes(text_of(answer[0]))
-            except Unreadable:
-                continue
+        for seat, (myself, peers) in lists.items():
             if ids.get(seat) == myself.id:
                 found[seat] = [peer for peer in peers if peer.id in self._truth and not peer.handshake]
         return found

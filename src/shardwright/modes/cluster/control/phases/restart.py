@@ -8,11 +8,8 @@ cluster as whole. No fixed time decides.
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping, Sequence
-from contextlib import contextmanager
+from collections.abc import Mapping, Sequence
 
-from shardwright.members.replication.held_servers import COPY_DELAY
-from shardwright.members.replication.resync import USUAL_DELAY
 from shardwright.members.settings.restart_needs import has_wanted_version
 from shardwright.model.plan import Failover, Phase, Restart, Until
 from shardwright.model.seat import Seat
@@ -23,7 +20,6 @@ from shardwright.modes.cluster.state import ClusterState
 from shardwright.modes.cluster.topology import Topology
 from shardwright.ports import TIMEOUT, Answer, Transport
 from shardwright.server.replies import Unreadable, parse_info
-from shardwright.server.temporary_settings import COPY_ON_REQUEST
 
 ROLLING = frozenset({Until.READY, Until.HANDED_OVER, Until.RESTARTED, Until.STARTED})
 
@@ -47,27 +43,6 @@ def changed_role(steps: Sequence[Restart], before: ClusterState, transport: Tran
     return ""
 
 
-def delaying_primaries(phase: Phase, before: ClusterState) -> list[Seat]:
-    """The primaries that would keep a restarted replica waiting for others to share its full sync.
-
-    No other comes, and its readers get old values meanwhile. A delay that a user has chosen stays, and so does a hold.
-    """
-    replicas = [step.node for step in phase.steps if isinstance(step, Restart)]
-    primaries = {before.links[seat] for seat in replicas if seat in before.links}
-    usual = {COPY_DELAY: str(USUAL_DELAY), COPY_ON_REQUEST.name: COPY_ON_REQUEST.default}
-    return sorted(seat for seat in primaries if usual.items() <= before.views[seat].settings.items())
-
-
-@contextmanager
-def syncing_at_once(primaries: Sequence[Seat], transport: Transport) -> Iterator[None]:
-    """Meanwhile, these servers begin a full sync as soon as one replica asks. One that refuses only takes longer."""
-    try:
-        transport.ask(dict.fromkeys(primaries, (COPY_ON_REQUEST.command(),)), timeout=TIMEOUT)
-        yield
-    finally:
-        transport.ask(dict.fromkeys(primaries, (COPY_ON_REQUEST.command(COPY_ON_REQUEST.default),)), timeout=TIMEOUT)
-
-
 class RestartWait:
     """One wait of a rolling restart, for `phase`, which was planned on `before`.
 
@@ -79,13 +54,18 @@ class RestartWait:
         self._topology = topology
         self._before = before
         self._restarted = {step.node for step in phase.steps if isinstance(step, Restart)}
-        self._led = {step.node for step in phase.steps if isinstance(step, Failover)}
+        self._led = {step.node: step.primary for step in phase.steps if isinstance(step, Failover)}
         self.excused = {*before.outdated, *before.stranded} - self._restarted
         self._offsets: dict[Seat, int] = {}
 
     def failovers_done(self, state: ClusterState) -> bool:
         """Whether the new primaries report that they own slots."""
         return all(seat in state.nodes and bool(state.nodes[seat].slots) for seat in self._led)
+
+    def have_swapped_roles(self, state: ClusterState) -> bool:
+        """Whether the phase has failovers, and their former primaries follow the new ones."""
+        followed = state.followed
+        return bool(self._led) and all(followed.get(former) == seat for seat, former in self._led.items())
 
     def not_back(self, transport: Transport) -> Unmet:
         """Which restarted servers are not back yet, by a short check.
@@ -126,8 +106,11 @@ class RestartWait:
         for seat in sorted(self._restarted & state.nodes.keys()):
             if lack := self._not_back(seat, state):
                 unmet[seat] = lack
-        self._offsets = {e: node.view.offset for e, node in state.nodes.items() if node.role is Role.PRIMARY}
         return unmet
+
+    def note_offsets(self, state: ClusterState) -> None:
+        """Note how far the primaries are, before a pause. The replicas must be that far after it."""
+        self._offsets = {e: node.view.offset for e, node in state.nodes.items() if node.role is Role.PRIMARY}
 
     def _has_new_node(self, state: ClusterState) -> bool:
         """Whether a server that was known to lose its storage has come back as another node."""

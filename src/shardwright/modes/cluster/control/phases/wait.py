@@ -3,13 +3,14 @@
 Each wait has a time limit, and reports which nodes did not meet the condition.
 
 Each wait asks only what its condition needs. The size of a full look grows with the square of the number of nodes. So a
-wait for `WHOLE` takes one only when every node passes a short check.
+wait for `WHOLE` takes one only when every node passes a short check, and a step of a roll only when the shards that it
+concerns meet its condition. Either way, only a full look ends the wait.
 """
 
 from __future__ import annotations
 
 from collections.abc import Callable, Collection, Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 from shardwright.members.replication.control.loop_watch import LoopWatch, StrandedWatch
 from shardwright.members.replication.control.server_work import ServerWork
@@ -42,6 +43,7 @@ from shardwright.modes.cluster.control.observation.observe import read_state
 from shardwright.modes.cluster.control.phases.apply import PhaseSender
 from shardwright.modes.cluster.control.phases.join_wait import JoinWait
 from shardwright.modes.cluster.control.phases.restart import ROLLING, RestartWait
+from shardwright.modes.cluster.control.phases.sync_delay import AwaitedSyncs, delaying_primaries, restore_delay
 from shardwright.modes.cluster.drained_nodes import awaiting_drain, leader_in
 from shardwright.modes.cluster.lacks import Lack
 from shardwright.modes.cluster.merge_views import picture
@@ -64,6 +66,8 @@ AFTER_REPLICATE = 0.25
 """Seconds up to which the pause grows while new replicas sync. All that follows waits for the last of them."""
 REST = 0.002
 """Seconds of pause for each node that will be asked again: about ten times the cost of asking it."""
+_PART_FIRST = frozenset({Until.READY, Until.HANDED_OVER, Until.RESTARTED, Until.FAILED_OVER})
+"""Conditions that all shards together can meet only if any few of them do."""
 
 Unmet = Mapping[Seat, str]
 """What each node still lacks to meet the condition."""
@@ -85,7 +89,7 @@ class WaitResult:
 
 
 class PhaseWait:
-    """Waits for the end conditions of phases, and sends repairs when a wait stalls."""
+    """Waits for the end conditions of phases, within their limits."""
 
     def __init__(self, topology: Topology, context: RunContext) -> None:
         self._topology = topology
@@ -106,9 +110,10 @@ class PhaseWait:
         work = ServerWork(self._transport, ())
         longest = AFTER_REPLICATE if any(isinstance(step, Replicate) for step in phase.steps) else LONGEST
         wait = Wait(self._clock, phase.limit, SHORTEST, longest, self._progress, phase.name, work)
-        joining = JoinWait(self._topology, phase, before, self._transport, self._clock)
-        returning = RestartWait(self._topology, phase, before)
-        trial = SettingsTrial(phase, before.views, self._clock)
+        condition = _Condition(self._topology, phase, before, self._means)
+        syncs = AwaitedSyncs(self._transport)
+        if not phase.steps:
+            syncs.expect(before)
         downtime = Downtime(self._transport, self._clock)
         # The syncs of a stranded replica would look like a loop of the others.
         stranding = set(before.stranded.values())
@@ -119,10 +124,10 @@ class PhaseWait:
         try:
             for _ in wait:
                 pending = retry()
-                joining.rests = wait.has_work
-                state, unmet = self._check(phase, before, joining, returning, trial)
+                syncs.hasten()
+                state, unmet = condition.look(has_work=wait.has_work)
                 if not unmet and not pending:
-                    return WaitResult(state, {})
+                    return WaitResult(read_state(self._topology, self._transport) if syncs.restore() else state, {})
                 if copies and downtime.is_too_long(unmet):
                     break
                 if (copies or phase.until in (Until.RESTARTED, Until.READY)) and loops.sees_loop():
@@ -130,25 +135,21 @@ class PhaseWait:
                 if stranded.is_futile(unmet):
                     break
                 self._tell(wait, unmet)
-                work.seats = self._with_their_shards(unmet)
+                # A load in a shard that was not asked may be what the others wait for.
+                work.seats = self._seats if condition.saw_only_part else self._with_their_shards(unmet)
                 wait.pause = min(max(SHORTEST, REST * len(unmet)), LONGEST)
-            unmet = unmet or dict.fromkeys(self._seats[:1], "a step could not be sent")
+            if syncs.restore() or condition.saw_only_part:
+                # The cause may lie in a shard that was not asked.
+                state, unmet = condition.look(has_work=wait.has_work, at_all_shards=True)
+            if pending and not unmet:
+                unmet = dict.fromkeys(self._seats[:1], "a step could not be sent")
             return WaitResult(state, unmet, wait.with_work(""))
         finally:
-            self._repair(phase, before, joining.plan_restore_phase())
+            syncs.restore()
+            condition.restore_settings()
 
     def _read_stranded(self) -> Mapping[Seat, Seat]:
         return read_state(self._topology, self._transport).stranded
-
-    def _repair(self, phase: Phase, before: ClusterState, repair: Phase | None) -> None:
-        """Send a repair, which helps the servers finish. Refused steps are reported, but the wait continues."""
-        if repair is None:
-            return
-        said = f"{repair.name}: {count(len(repair.steps), 'step')}"
-        self._progress(ProgressEvent(Moment.WAITING, phase.name, said, waited=0.0))  # repairs are routine
-        for refusal in PhaseSender(repair, before, self._means).send():
-            said = f"{repair.name}: {refusal.step}: {refusal.message}"
-            self._progress(ProgressEvent(Moment.WAITING, phase.name, said, waited=0.0))
 
     def _with_their_shards(self, unmet: Unmet) -> list[Seat]:
         """Only the primary knows how far the snapshot for its replica is."""
@@ -162,50 +163,138 @@ class PhaseWait:
         detail = f"{first[0]}: {first[1]}" if first and not wait.has_work else ""
         wait.tell(detail, total - len(unmet), total)
 
-    def _check(
-        self, phase: Phase, before: ClusterState, joining: JoinWait, returning: RestartWait, trial: SettingsTrial
-    ) -> tuple[ClusterState | None, Unmet]:
-        if phase.until is Until.INTRODUCED:
-            lacks = self._introduced(phase, before)
-            self._repair(phase, before, joining.introduce_again(lacks) if lacks else None)
+
+class _Condition:
+    """Checks the end condition of `phase`, which was planned on `before`, and sends repairs when it stalls.
+
+    Attributes:
+        saw_only_part: whether the last look has ended at a few shards, which lacked something.
+    """
+
+    def __init__(self, topology: Topology, phase: Phase, before: ClusterState, context: RunContext) -> None:
+        self.saw_only_part = False
+        self._topology = topology
+        self._phase = phase
+        self._before = before
+        self._context = context
+        self._transport = context.transport
+        self._joining = JoinWait(topology, phase, before, context.transport, context.clock)
+        self._returning = RestartWait(topology, phase, before)
+        self._trial = SettingsTrial(phase, before.views, context.clock)
+        self._without_delay = delaying_primaries(phase, before)
+        nodes = {step.node for step in phase.steps}
+        self._watched = [shard for shard in topology.shards if not nodes.isdisjoint(shard.members)]
+        self._has_seen_all = False
+
+    def look(self, *, has_work: bool, at_all_shards: bool = False) -> tuple[ClusterState | None, Unmet]:
+        """The state, if this took a full look, and what nodes still lack. With `has_work`, a load or a copy runs."""
+        self._joining.rests = has_work
+        self.saw_only_part = False
+        if self._phase.until is Until.INTRODUCED:
+            lacks = self._introduced()
+            self._repair(self._joining.introduce_again(lacks) if lacks else None)
             return None, lacks
-        if phase.until is Until.WHOLE:
-            return self._whole(phase, before, joining)
-        if phase.until in ROLLING:
-            if away := returning.not_back(self._transport):
-                return None, away
-            state = read_state(self._topology, self._transport)
-            alone = phase.until is Until.STARTED
-            lacks = returning.lacks(state, {} if alone else not_whole(self._topology, state, returning.excused))
-            late = phase.until is Until.HANDED_OVER and returning.failovers_done(state)
-        else:
-            state = read_state(self._topology, self._transport)
-            lacks = _CHECKS[phase.until](phase, self._topology, state)
-            lacks = trial.lacks(state.views, lacks) if phase.until is Until.TESTED else lacks
-            late = phase.until is Until.MOVED or (phase.until is Until.FAILED_OVER and returning.failovers_done(state))
-        if late:
-            self._repair(phase, before, plan_reattach(phase, before, state))
-        # A former primary tells the others about its new role slowly, at a pace set by the node timeout.
-        if late and (repair := joining.refresh(lacks)):
-            self._repair(phase, before, repair)
-            joining.repaired()
+        if self._phase.until is Until.WHOLE:
+            return self._whole()
+        if self._phase.until in ROLLING and (away := self._returning.not_back(self._transport)):
+            return None, away
+        # The restarted replicas have synced, and the next plan must not see temporary settings.
+        restore_delay(self._without_delay, self._transport)
+        self._without_delay = []
+        part = None if at_all_shards else self._watched_part()
+        if part is not None and (lacks := self._look_at_part(part)):
+            self.saw_only_part = True
+            return None, lacks
+        return self._look_at_all()
+
+    def restore_settings(self) -> None:
+        """Undo the temporary settings of repairs."""
+        self._repair(self._joining.plan_restore_phase())
+
+    def _watched_part(self) -> Topology | None:
+        """The shards to ask before a full look; None if that saves nothing."""
+        if self._phase.until not in _PART_FIRST or len(self._watched) in (0, len(self._topology.shards)):
+            return None
+        if any(step.node in self._topology.spares for step in self._phase.steps):
+            return None  # a spare is in no shard
+        return replace(self._topology, shards=tuple(self._watched), spares=())
+
+    def _watch_one_more(self, lacks: Unmet) -> None:
+        """News reaches all nodes at about the same time, so one shard that lacks something stands for the others."""
+        shards = {seat: shard for shard in self._topology.shards for seat in shard.members}
+        for seat in lacks:
+            if seat in shards and shards[seat] not in self._watched:
+                self._watched.append(shards[seat])
+                return
+
+    def _look_at_part(self, part: Topology) -> Unmet:
+        """What these shards lack, as long as a full look would be in vain."""
+        state = read_state(part, self._transport)
+        if not self._has_seen_all and self._returning.have_swapped_roles(state):
+            return {}  # the first full look shows who has to hear of that
+        lacks = self._lacks(part, state)
+        if lacks:
+            self._returning.note_offsets(state)
+        if lacks and self._awaits_news(state):
+            self._repair(plan_reattach(self._phase, self._before, state))
+            self._repair(self._joining.refresh_few(state, lacks))
+        return lacks
+
+    def _look_at_all(self) -> tuple[ClusterState, Unmet]:
+        state = read_state(self._topology, self._transport)
+        lacks = self._lacks(self._topology, state)
+        self._has_seen_all = True
+        self._watch_one_more(lacks)
+        self._returning.note_offsets(state)
+        if self._awaits_news(state):
+            self._repair(plan_reattach(self._phase, self._before, state))
+            # A former primary tells the others about its new role slowly, at a pace set by the node timeout.
+            if repair := self._joining.refresh(state, lacks):
+                self._repair(repair)
+                self._joining.repaired()
         return state, lacks
 
-    def _whole(self, phase: Phase, before: ClusterState, joining: JoinWait) -> tuple[ClusterState | None, Unmet]:
+    def _lacks(self, topology: Topology, state: ClusterState) -> Unmet:
+        until, returning = self._phase.until, self._returning
+        if until in ROLLING:
+            alone = until is Until.STARTED
+            return returning.lacks(state, {} if alone else not_whole(topology, state, returning.excused))
+        lacks = _CHECKS[until](self._phase, topology, state)
+        return self._trial.lacks(state.views, lacks) if until is Until.TESTED else lacks
+
+    def _awaits_news(self, state: ClusterState) -> bool:
+        """Whether the slots have their new owners, so that the other nodes only have to hear of it."""
+        if self._phase.until in (Until.HANDED_OVER, Until.FAILED_OVER):
+            return self._returning.failovers_done(state)
+        return self._phase.until is Until.MOVED
+
+    def _repair(self, repair: Phase | None) -> None:
+        """Send a repair, which helps the servers finish. Refused steps are reported, but the wait continues."""
+        if repair is None:
+            return
+        progress, name = self._context.progress, self._phase.name
+        said = f"{repair.name}: {count(len(repair.steps), 'step')}"
+        progress(ProgressEvent(Moment.WAITING, name, said, waited=0.0))  # repairs are routine
+        for refusal in PhaseSender(repair, self._before, self._context).send():
+            said = f"{repair.name}: {refusal.step}: {refusal.message}"
+            progress(ProgressEvent(Moment.WAITING, name, said, waited=0.0))
+
+    def _whole(self) -> tuple[ClusterState | None, Unmet]:
+        joining = self._joining
         lacks: Unmet = joining.lacking()
         state: ClusterState | None = None
         if not lacks:
-            self._repair(phase, before, joining.plan_restore_phase())
+            self.restore_settings()
             state = read_state(self._topology, self._transport)
             lacks = not_whole(self._topology, state)
             joining.recheck(lacks)
         if lacks and (repair := joining.repair()):
-            self._repair(phase, before, repair)
+            self._repair(repair)
             joining.repaired()
         return state, lacks
 
-    def _introduced(self, phase: Phase, before: ClusterState) -> Unmet:
-        pairs = [(step.node, step.peer) for step in phase.steps if isinstance(step, Meet)]
+    def _introduced(self) -> Unmet:
+        pairs = [(step.node, step.peer) for step in self._phase.steps if isinstance(step, Meet)]
         wanted: dict[Seat, set[Seat]] = {}
         for node, peer in pairs:
             wanted.setdefault(node, set()).add(peer)
@@ -214,7 +303,7 @@ class PhaseWait:
         answers = self._transport.ask({seat: [asked] for seat in wanted}, timeout=TIMEOUT)
         unmet = {}
         for seat, peers in wanted.items():
-            missing = _missing(answers[seat], [before.nodes[peer] for peer in sorted(peers)])
+            missing = _missing(answers[seat], [self._before.nodes[peer] for peer in sorted(peers)])
             if missing:
                 unmet[seat] = missing
         return unmet
@@ -273,8 +362,8 @@ def not_whole(topology: Topology, state: ClusterState, excused: Collection[Seat]
         unmet[topology.nodes[0]] = f"{len(state.uncovered):,} slots have no owner"
     if not unmet and not state.agreed:
         others = {stranger.id for stranger in state.strangers}
-        own_words = {line for node in state.nodes.values() for line in picture(node.view) if line[0] == node.id}
         pictures = {e: picture(n.view, others) for e, n in state.nodes.items()}
+        own_words = {line for e, node in state.nodes.items() for line in pictures[e] if line[0] == node.id}
         unmet = {e: "has outdated information about other nodes" for e, seen in pictures.items() if seen != own_words}
     return unmet or _unknown_hostnames(state)
 
