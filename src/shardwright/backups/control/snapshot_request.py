@@ -34,7 +34,7 @@ def request_snapshot(stream: SnapshotStream, seat: Seat, transport: Transport, *
         return
     try:
         stream.receive(send_snapshot_with(COPY_AT_ONCE.command(), _SET_USUAL_DELAY))
-    except (OSError, SnapshotRefused):
+    except Exception:  # if the run is stopped, the stream ends before it reports that the fork has failed
         _restore_delay(seat, transport)
         raise
 
