@@ -30,6 +30,7 @@ class ListedSet:
         has_manifest: false if the backup was interrupted, or is still running.
         owner: the deployment that its manifest names, also if the set is torn.
         fault: why it can't be restored, if it has a manifest.
+        is_unseen: whether that is only because a remote has failed to give its manifest. It may be whole.
     """
 
     folder: Place
@@ -37,6 +38,7 @@ class ListedSet:
     has_manifest: bool = True
     owner: Owner | None = None
     fault: str = ""
+    is_unseen: bool = False
 
     @classmethod
     def of(cls, folder: Place, backup: BackupSet, sizes: Mapping[str, int]) -> ListedSet:

@@ -16,7 +16,7 @@ from shardwright.app.options.parse_request import parse_request
 from shardwright.app.session import Session
 from shardwright.backups.control import backup_directory
 from shardwright.backups.control.backup_directory import read_set
-from shardwright.backups.control.store import delete_backup, open_store
+from shardwright.backups.control.store import delete_backup, open_store, sets_to_choose_from
 from shardwright.backups.manifest import to_json
 from shardwright.errors import ObservationError
 from shardwright.frontends.cli import main
@@ -148,6 +148,15 @@ def test_a_renamed_set_is_ordered_by_its_manifest(tmp_path):
     assert [listed.folder for listed in open_store(tmp_path).newest_first()] == [third, second, first]
 
 
+def test_a_set_that_was_passed_over_stays_so_for_the_rest_of_a_run(tmp_path):
+    manifest = write_set(tmp_path, 1, KEYS) / "manifest.json"
+    whole, store = manifest.read_text(), open_store(tmp_path)
+    wrong_type(manifest)
+    first = [*store.newest_first()]
+    manifest.write_text(whole)
+    assert [*store.newest_first()] == first
+
+
 class Storage:
     """The storage of hosts. `failures` says how many more reads of each set fail."""
 
@@ -185,3 +194,33 @@ def test_a_short_outage_of_a_remote_passes_over_no_set(tmp_path):
 def test_a_remote_that_gives_no_manifest_is_unreadable(tmp_path):
     with pytest.raises(ObservationError, match="backups-unreadable"):
         remote_faults(tmp_path, 9, 9, 9)
+
+
+def remote_with(directory, *sets):
+    """A remote with a set for each pair of an owner and a number of failing reads, the newest first."""
+    failures = {}
+    for age, (owner, count) in enumerate(sets):
+        name = owner.set_name(f"202601{9 - age:02}T000000Z")
+        write_set(directory, 9 - age, KEYS, owner=owner).rename(directory / name)
+        failures[name] = count
+    return Remote("hosts", "/backups", Storage(directory, failures))
+
+
+@pytest.mark.parametrize(
+    ("sets", "day"),
+    [
+        pytest.param([(OWNER, 2), (OWNER, 0)], "20260109", id="an-older-one"),
+        pytest.param([(STAGING, 0), (OWNER, 2)], "20260108", id="that-of-staging"),
+    ],
+)
+def test_a_failed_download_makes_no_restore_take_another_set(tmp_path, sets, day):
+    place = remote_with(tmp_path, *sets)
+    request = parse_request(Command.RESTORE, {"from_backup": tmp_path})
+    with pytest.raises(ObservationError, match=f"{day}.* may be the newest backup .* Input/output error"):
+        chosen_set(place, OWNER, request, no_progress).__enter__()
+
+
+def test_a_failed_download_of_an_older_set_stops_no_restore(tmp_path):
+    store = open_store(remote_with(tmp_path, (OWNER, 0), (OWNER, 2), (STAGING, 2)))
+    for _ in range(2):  # by the second pass, the remote would give them
+        assert [listed.is_unseen for listed in sets_to_choose_from(store, OWNER)] == [False, True, True]

@@ -12,7 +12,7 @@ from pathlib import Path
 from shardwright.app.request import Into, Request
 from shardwright.backups.control.remote_stores import HostStore
 from shardwright.backups.control.set_reader import SetReader, open_set
-from shardwright.backups.control.store import Store, newest_set, open_store
+from shardwright.backups.control.store import Store, newest_set, open_store, sets_to_choose_from
 from shardwright.backups.ownership import candidates, likely_own, newest_of_each
 from shardwright.backups.retention import (
     Collapse,
@@ -96,7 +96,7 @@ def findings_beside(store: Store, newest: ListedSet, owner: Owner, request: Requ
 
 
 def _only_candidate(store: Store, place: Place, owner: Owner, request: Request) -> ListedSet:
-    found = candidates(store.newest_first(owner.cluster), owner)
+    found = candidates(sets_to_choose_from(store, owner), owner)
     if not found:
         text = f"{place} holds no complete backup of {owner.cluster}"
         hint = f"see what is there: shardwright backup list {place_arguments(_with_sets(place))}"

@@ -19,7 +19,7 @@ from shardwright.app.backup.owner import owner_of
 from shardwright.app.restore.earlier_rebuild import read_record
 from shardwright.app.restore.source import read_store
 from shardwright.app.session import Session
-from shardwright.backups.control.store import Store
+from shardwright.backups.control.store import Store, sets_to_choose_from
 from shardwright.backups.freshness import age_text, too_old
 from shardwright.backups.ownership import is_named_by, newest_of_each, without_foreign
 from shardwright.backups.restore_record import RestoreRecord
@@ -117,7 +117,7 @@ def _whole(store: Store, owner: Owner) -> Iterator[ListedSet]:
 
 def _newest_own(store: Store, owner: Owner) -> ListedSet | None:
     """A set of version 0.4 names no owner, so it may be anybody's."""
-    own = without_foreign(store.newest_first(owner.cluster), owner)
+    own = without_foreign(sets_to_choose_from(store, owner), owner)
     return next((one for one in own if one.owner is not None and one.is_whole_of(owner.cluster)), None)
 
 

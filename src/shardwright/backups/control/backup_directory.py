@@ -138,6 +138,7 @@ class DirectoryStore:
 
     def __init__(self, directory: Path) -> None:
         self._directory = directory
+        self._unusable: dict[str, ListedSet] = {}
 
     def is_set(self) -> bool:
         """See `Store.is_set`."""
@@ -153,7 +154,11 @@ class DirectoryStore:
 
     def newest_first(self, cluster: str = "") -> Iterator[ListedSet]:  # noqa: ARG002
         """See `Store.newest_first`."""
-        return (_listed(self._directory / name) for name in self._names)
+        for name in self._names:
+            listed = self._unusable.get(name) or _listed(self._directory / name)
+            if listed.backup is None:
+                self._unusable[name] = listed
+            yield listed
 
     @cached_property
     def _names(self) -> list[str]:

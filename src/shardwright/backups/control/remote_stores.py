@@ -116,6 +116,7 @@ class RemoteStore(ABC):
     def __init__(self, place: Remote, seconds: float, progress: Progress) -> None:
         self._place, self._seconds, self._progress = place, seconds, progress
         self._manifests: dict[str, bytes] = {}
+        self._failures: dict[str, str] = {}
         _hide_logins()
 
     def is_set(self) -> bool:
@@ -139,12 +140,14 @@ class RemoteStore(ABC):
         try:
             return ListedSet.of(folder, from_json(self._manifest(name)), sizes)
         except ValueError as error:
-            return ListedSet(folder, None, fault=f"{MANIFEST}: {error}")
+            return ListedSet(folder, None, fault=f"{MANIFEST}: {error}", is_unseen=name in self._failures)
 
     def _manifest(self, name: str) -> bytes:
         """Raises `ValueError` if this one manifest can't be had, and ``backups-unreadable`` if the place is at fault."""
         if name in self._manifests:
             return self._manifests[name]
+        if name in self._failures:
+            raise ValueError(self._failures[name])
         if self._sizes[name][MANIFEST] > RECORD_BYTES:
             raise ValueError(f"more than {RECORD_BYTES:,} bytes")
         try:
@@ -156,6 +159,7 @@ class RemoteStore(ABC):
             try:
                 text = self._read_manifest(name)
             except ObservationError as error:
+                self._failures[name] = error.message
                 raise ValueError(error.message) from None
         if len(self._manifests) < REMEMBERED:
             self._manifests[name] = text

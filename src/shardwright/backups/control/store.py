@@ -15,7 +15,8 @@ from shardwright.backups.control.backup_directory import DirectoryStore, damage
 from shardwright.backups.control.remote_stores import remote_store
 from shardwright.backups.retention import ListedSet
 from shardwright.errors import ObservationError, PlanError
-from shardwright.model.backup_place import Place, Remote, cluster_of, is_on_hosts
+from shardwright.model.backup_owner import Owner
+from shardwright.model.backup_place import Place, Remote, cluster_of, is_on_hosts, place_arguments
 from shardwright.model.progress import Progress, no_progress
 
 _Result = TypeVar("_Result")
@@ -36,7 +37,8 @@ class Store(Protocol):
     def newest_first(self, cluster: str = "") -> Iterator[ListedSet]:
         """Yield the sets, by the times in their names. A remote may skip those not of `cluster`.
 
-        Each manifest is read only when it is due. One that can't be read concerns only its own set.
+        Each manifest is read only when it is due. One that can't be read concerns only its own set. A set that could
+        not be restored stays so, or a run could pass it over, and then find no reason to say why.
         """
 
     def fetched(self, name: str) -> AbstractContextManager[Path]:
@@ -81,6 +83,24 @@ def read_within(place: Place, seconds: float, read: Callable[[Store], _Result]) 
         hint = f"see its server: findmnt -T {place}" if isinstance(place, Path) else "see whether its server runs"
         text = f"{place} gave no answer within {seconds:.0f} s"
         raise ObservationError("backups-unreadable", text, hint=hint) from None
+
+
+def sets_to_choose_from(store: Store, owner: Owner) -> Iterator[ListedSet]:
+    """Like `Store.newest_first`, for a restore. A failed download must not make that take older or foreign data.
+
+    Raises:
+        ObservationError: ``backups-unreadable``: the remote fails to give the manifest of a set that may be the one.
+    """
+    has_own = False
+    for listed in store.newest_first(owner.cluster):
+        if listed.is_unseen and not has_own:
+            text = f"{listed.folder} may be the newest backup of this deployment, but can't be read: {listed.fault}"
+            hint = "run the same command again; or name the folder of another backup (in a deploy: as from_backup): "
+            hint += f"shardwright backup list {place_arguments(listed.folder.parent)}"
+            raise ObservationError("backups-unreadable", text, hint=hint)
+        if listed.is_whole_of(owner.cluster) and listed.owner is not None and owner.matches(listed.owner):
+            has_own = True
+        yield listed
 
 
 def newest_set(sets: Iterable[ListedSet], cluster: str) -> tuple[ListedSet | None, list[ListedSet]]:
