@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import re
 from collections.abc import Iterator
 from random import Random
 
@@ -21,6 +22,21 @@ ODD_VALUES = (
         "a-20269999T999999Z-0000",
     ),
     *([], [None], ["x"], [[]], [{}], {}, {"x": None}, {"x": "y"}),
+)
+
+ODD_WORDS = (
+    b"",
+    b"x",
+    b"-1",
+    b"0.5",
+    b"nan",
+    b"1e999",
+    b"9" * 400,
+    b"9" * 5_000,
+    "\u00b2".encode(),
+    b"\xff",
+    b"1 2",
+    b"\n",
 )
 
 
@@ -52,3 +68,11 @@ def damaged_json(content: bytes, random: Random, most: int) -> list[bytes]:
     values = list(changed_values(json.loads(content)))
     chosen = random.sample(values, min(most, len(values)))
     return [*(json.dumps(value).encode() for value in chosen), *changed_bytes(content, random, most // 4)]
+
+
+def damaged_text(content: bytes, random: Random, most: int) -> list[bytes]:
+    """Up to `most` copies with an odd word in place of one, and a quarter as many with changed bytes."""
+    changes = [(word.span(), odd) for word in re.finditer(rb"\S+", content) for odd in ODD_WORDS]
+    chosen = random.sample(changes, min(most, len(changes)))
+    copies = [content[:start] + odd + content[end:] for (start, end), odd in chosen]
+    return [*copies, *changed_bytes(content, random, most // 4)]

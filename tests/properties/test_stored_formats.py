@@ -4,19 +4,22 @@ The samples are what a release has written. `SHARDWRIGHT_SIM_SEED` draws other c
 """
 
 import base64
+import gzip
 import json
 import re
 import shutil
-from contextlib import suppress
+import subprocess
+from contextlib import ExitStack, suppress
 from random import Random
 from types import SimpleNamespace
 
 import pytest
 import yaml
 from click.testing import CliRunner
-from tests.kit.mutations import changed_bytes, damaged_json
+from tests.kit.monitoring.sidecar_login import password_in
+from tests.kit.mutations import ODD_WORDS, changed_bytes, damaged_json, damaged_text
 from tests.kit.sampling import SEED
-from tests.released.project import VERSIONS, unpack
+from tests.released.project import PASSWORD, VERSIONS, unpack
 
 from shardwright.app.backup.chosen_set import chosen_set
 from shardwright.app.backup.freshness import observe
@@ -26,6 +29,7 @@ from shardwright.app.backup.old_sets import OldSets
 from shardwright.app.backup_places import known_places, was_deleted
 from shardwright.app.deploy.plan_file import read_plan
 from shardwright.app.options.parse_request import parse_request
+from shardwright.app.reboot.resume import Task, earlier_turns
 from shardwright.app.reconcile.backups.backup_status import read_listing
 from shardwright.app.reconcile.backups.chart_jobs import read_chart_jobs
 from shardwright.app.session import Session
@@ -36,21 +40,31 @@ from shardwright.backups.manifest import from_json, note_from_json, note_to_json
 from shardwright.backups.restore_notes import newest_notes
 from shardwright.backups.restore_record import newest_record
 from shardwright.backups.retention import keys_in
+from shardwright.engines.snapshot_formats import readers_of
 from shardwright.errors import ShardwrightError
 from shardwright.frontends.cli import main
+from shardwright.imports.control.rdb_files import RdbFile
 from shardwright.imports.mark import LIBRARY, ImportMark, mark_in
 from shardwright.model.key_record import collapses, read_record
 from shardwright.model.progress import no_progress
 from shardwright.model.run import Command
 from shardwright.model.saved_plan import digest
+from shardwright.model.script_output import Output
+from shardwright.model.secret import Secret
 from shardwright.model.slots import SlotSet
 from shardwright.platforms.hosts.bundle.archive import read_manifest, verify_bundle
 from shardwright.platforms.hosts.bundle.manifest import Manifest
+from shardwright.platforms.hosts.control.rebooter import Rebooter
 from shardwright.platforms.hosts.firewall.table import RECORD, recorded_rules
 from shardwright.platforms.kubernetes.control.records.chart_defaults import read_chart_defaults
 from shardwright.platforms.kubernetes.control.records.kept_images import IMAGES, _noted_images
 from shardwright.platforms.kubernetes.control.records.password_record import read_password_record
+from shardwright.platforms.kubernetes.control.records.reconciler_status import read_status
+from shardwright.platforms.kubernetes.control.records.spread_record import SPREAD, read_spread
+from shardwright.platforms.survey_script import DiskVerb, disk_command
 from shardwright.report.ledger_chain import verify_ledger
+from shardwright.server.disk_facts import parse_disk
+from shardwright.server.sidecar_user import unsealed
 from shardwright.spec.model.backup_schedule import BackupSchedule, Period
 
 SCHEDULE = BackupSchedule("/backups", Period.DAILY, Period.WEEKLY, 0, 7)
@@ -260,6 +274,87 @@ def test_a_damaged_archive_or_ledger_raises_no_foreign_error(stored, tmp_path, n
 
     whole = (stored / name).read_bytes()
     assert_only_our_errors(use, whole, changed_bytes(whole, Random(f"{SEED} {name}"), most // 2), tmp_path)
+
+
+@MOST
+@pytest.mark.parametrize("mark", ["suspect", "unsynced", "sealed"])
+def test_damaged_marks_of_the_guard_raise_no_error(stored, mark, most):
+    """Python gets the marks as lines of the survey, which copies their words unchecked."""
+    data = min(stored.glob(f".shardwright/guarded/data/*/*/.shardwright-{mark}")).parent
+    survey = disk_command(DiskVerb.LOOK, str(data), "valkey-server")
+    whole = subprocess.run(survey, capture_output=True, timeout=120, check=True).stdout
+
+    def use(content, _):
+        return parse_disk(text(content).splitlines(), str(data), sent=NOW, received=NOW)
+
+    assert_only_our_errors(use, whole, damaged_text(whole, Random(f"{SEED} {mark}"), most), None)
+
+
+def look_at_reboot(note, exit_code):
+    """With the output of `look` in reboot.sh for these two files."""
+    lines = text(b"boot\tnow\n" + note + b"age\t5\nexit\t" + exit_code.rstrip(b"\n") + b"\nend\t\n").splitlines()
+    shell = SimpleNamespace(read=lambda *_, **__: Output(True, tuple(lines), ()))
+    rebooter = Rebooter(SimpleNamespace(name="trial"), None, shell, tuple, None, no_progress)
+    state = rebooter.look()
+    return state.note and earlier_turns({"h1": state}, Task(state.note.job, patches=True, if_needed=False))
+
+
+@MOST
+@pytest.mark.parametrize("name", ["progress", "exit"])
+def test_a_damaged_note_of_a_reboot_raises_no_foreign_error(stored, name, most):
+    files = {one: file(f"host/var/lib/*-reboot-*/{one}")(stored) for one in ("progress", "exit")}
+
+    def use(content, _):
+        return look_at_reboot(*(files | {name: content}).values())
+
+    assert_only_our_errors(use, files[name], damaged_text(files[name], Random(f"{SEED} {name}"), most), None)
+
+
+@pytest.mark.parametrize("phase", ["Blocked", "Paused", "Proved"])
+def test_no_text_in_a_status_keeps_it_from_being_read(stored, phase):
+    """The API server takes only texts there."""
+    whole = json.loads((stored / f"reconciler/{phase}.json").read_text())
+    for key in whole["data"]:
+        others = {name: value for name, value in whole["data"].items() if name != key}
+        for data in (others, *(others | {key: text(odd)} for odd in ODD_WORDS)):
+            status = read_status(api_with(whole | {"data": data}), "cache")
+            assert status.paused == (phase == "Paused"), key
+            assert status.tokens_used >= 0, key
+
+
+def test_a_damaged_record_of_the_spread_keeps_its_other_numbers():
+    for odd in ODD_WORDS:
+        metadata = {"labels": {"shardwright/key-counts-of": "cache"}, "annotations": {SPREAD: f"3 3 {text(odd)}"}}
+        assert read_spread(api_with({"metadata": metadata}), "cache")[:2] == [3, 3], odd
+
+
+@MOST
+def test_a_damaged_seal_opens_to_no_other_password(stored, most):
+    server, exporter = (path.read_text() for path in sorted(stored.glob(".shardwright/sealed/config/*/[0-9]*.conf")))
+    whole = re.search(r"(?m)^user shardwright:member:sidecar .*", server)[0].encode()
+    security = SimpleNamespace(logins=[SimpleNamespace(password=Secret(PASSWORD))])
+
+    def opened(content):
+        return {password.reveal() for password in unsealed(text(content).splitlines(), security)}
+
+    assert opened(whole) == {password_in(exporter)}
+    for content in damaged_text(whole, Random(f"{SEED} seal"), most):
+        assert opened(content) <= {password_in(exporter)}, content
+
+
+@MOST
+@pytest.mark.parametrize("pack", [bytes, gzip.compress], ids=["plain", "gzip"])
+def test_a_damaged_header_of_a_snapshot_raises_no_foreign_error(stored, tmp_path, pack, most):
+    """Only the engine reads what follows the header."""
+
+    def use(content, directory):
+        with ExitStack() as held:
+            return readers_of(RdbFile.of(written(directory / "dump.rdb", content), held).format)
+
+    whole = pack((stored / "source.rdb").read_bytes()[:32])
+    numbers = [pack(header) for header in (b"REDIS0000", b"REDIS0001", b"REDIS9999", b"VALKEY999")]
+    copies = [*numbers, *changed_bytes(whole, Random(f"{SEED} header"), most // 2)]
+    assert_only_our_errors(use, whole, copies, tmp_path)
 
 
 def choice(place, owner):

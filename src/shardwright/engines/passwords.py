@@ -12,7 +12,6 @@ import re
 from shardwright.errors import Problem
 from shardwright.model.input_limits import PASSWORD_BYTES
 
-"""Maximum password length of Redis and Valkey in bytes (CONFIG_AUTHPASS_MAX_LEN)."""
 MIN_CHARACTERS = 16
 
 _WORDS = re.compile(

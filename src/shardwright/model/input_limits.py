@@ -40,6 +40,7 @@ FILE_NAME_BYTES = 255
 PATTERN_CHARACTERS = 1_000
 
 PASSWORD_BYTES = 512
+"""That of Redis and Valkey (CONFIG_AUTHPASS_MAX_LEN)."""
 PASSWORD_FILE_BYTES = 4_096
 """Also what a password's command may print."""
 KEY_BYTES = 64 << 10
@@ -57,7 +58,12 @@ IMAGE_FILE_BYTES = 1 << 30
 RECORD_BYTES = 16 << 20
 """The manifest of a backup, or another record of ours. That of 2,000 shards has under 2 MB."""
 PLAN_BYTES = 100 << 20
-"""A step takes about 120 bytes. The most steps come from a removal: each server that stays forgets each that leaves."""
+"""The most steps come from a removal: each server that stays forgets each that leaves. A million of them fit."""
+
+
+def is_count(text: str) -> bool:
+    """Whether the text is a whole number without a sign, within the limit."""
+    return text.isascii() and text.isdecimal() and len(text) <= DIGITS
 
 
 def path_excess(path: str) -> tuple[str, str] | None:

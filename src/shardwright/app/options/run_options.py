@@ -9,7 +9,7 @@ from collections.abc import Collection, Iterable
 from shardwright.engines.values import bytes_of
 from shardwright.errors import OptionError, Problem, SpecError
 from shardwright.model.hazard_kind import HazardKind
-from shardwright.model.input_limits import DIGITS, PATTERN_CHARACTERS
+from shardwright.model.input_limits import DIGITS, PATTERN_CHARACTERS, is_count
 
 CONSENTS = frozenset(kind.value for kind in HazardKind)
 _SWITCHES = {
@@ -101,11 +101,6 @@ def read_pattern(name: str, value: object) -> str:
     else:
         return text
     raise OptionError("option-refused", f"{name} is {found}, wanted a pattern such as 'user:*'", hint=remedy)
-
-
-def is_count(text: str) -> bool:
-    """Whether the text is a whole number without a sign, within the limit."""
-    return text.isascii() and text.isdecimal() and len(text) <= DIGITS
 
 
 def read_seconds(name: str, value: object) -> int:

@@ -11,20 +11,13 @@ from dataclasses import dataclass, fields
 from pathlib import Path
 from typing import Any, Literal
 
-from shardwright.app.options.run_options import (
-    is_count,
-    read_bandwidth,
-    read_consents,
-    read_pattern,
-    read_seconds,
-    read_switch,
-)
+from shardwright.app.options.run_options import read_bandwidth, read_consents, read_pattern, read_seconds, read_switch
 from shardwright.app.request import Into, Request
 from shardwright.errors import OptionError
 from shardwright.imports.source_url import PASSWORD_VARIABLE
 from shardwright.model.backup_place import Place, Remote, is_remote, read_remote, require_directory
 from shardwright.model.drill import DrillKind
-from shardwright.model.input_limits import DIGITS, path_excess
+from shardwright.model.input_limits import DIGITS, is_count, path_excess
 
 
 @dataclass(frozen=True, slots=True)

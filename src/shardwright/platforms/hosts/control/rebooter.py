@@ -12,6 +12,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from shardwright.errors import ApplyError, ObservationError, PlanError
+from shardwright.model.input_limits import is_count
 from shardwright.model.masking import masked
 from shardwright.model.progress import Progress
 from shardwright.model.reboot import BootState, Note, Turn
@@ -83,10 +84,12 @@ class Rebooter:
         if fields["boot"] == own_boot_id():
             raise control_machine(self.host, "it has the same boot ID")
         note = None
-        if fields.get("format") == FORMAT and fields.get("turn") in list(Turn):
+        # A note that was cut short has no newline, and swallows the line with its age.
+        is_whole = is_count(fields.get("age", "").removeprefix("-"))
+        if is_whole and fields.get("format") == FORMAT and fields.get("turn") in list(Turn):
             note = Note(fields.get("job", ""), Turn(fields["turn"]), fields.get("noted-boot", ""), int(fields["age"]))
         code = fields.get("exit", "")
-        return BootState(fields["boot"], note, "running" in fields, int(code) if code.isdecimal() else None)
+        return BootState(fields["boot"], note, "running" in fields, int(code) if is_count(code) else None)
 
     def needs_reboot(self) -> bool:
         """Whether the system asks for a reboot.

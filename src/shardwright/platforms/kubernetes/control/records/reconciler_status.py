@@ -14,6 +14,7 @@ from enum import StrEnum
 
 from shardwright.adapters import run_metadata
 from shardwright.errors import PlanError
+from shardwright.model.input_limits import is_count
 from shardwright.model.report import Finding, Severity
 from shardwright.platforms.kubernetes.control.client.api import MANAGER, Api, Object, Status
 from shardwright.report.output import shown, shown_values
@@ -226,7 +227,7 @@ def _status(found: Object) -> ReconcilerStatus:
         problem=data.get("code", ""),
         proved=data.get("proved", ""),
         volumes=frozenset(data.get("volumes", "").split()),
-        tokens_used=int(used) if used.isdecimal() else 0,
+        tokens_used=int(used) if is_count(used) else 0,
         of_chart=data.get("chart") == "true",
         spec=data.get("spec", ""),
         account=data.get("account", ""),

@@ -8,6 +8,7 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Collection, Iterable, Mapping
 
+from shardwright.model.input_limits import is_count
 from shardwright.platforms.kubernetes.control.client.api import Api, Object
 from shardwright.platforms.kubernetes.control.records.key_record import read_record_object, record_name
 from shardwright.platforms.kubernetes.lost_members import LostMember
@@ -37,7 +38,7 @@ def read_spread(api: Api, cluster: str) -> list[int]:
     """The recorded number of pods on each node; empty if there is no record."""
     metadata = (read_record_object(api, cluster) or {}).get("metadata", {})
     words = (metadata.get("annotations") or {}).get(SPREAD, "").split()
-    return [int(word) for word in words if word.isdecimal()]
+    return [int(word) for word in words if is_count(word)]
 
 
 def write_spread(api: Api, cluster: str, load: Mapping[str, int]) -> None:
