@@ -56,8 +56,12 @@ def write_plan(path: Path, environment: Environment, made: Plan, price: Price, b
         **plan_json(made, price),
         "basis": basis,
     }
-    document["checksum"] = digest(document)
-    text = json.dumps(document, indent=1) + "\n"
+    text = _with_checksum(document, indent=1)
+    if len(text) > PLAN_BYTES:
+        # A removal may have a million steps. A run needs only their texts.
+        for phase in document["phases"]:
+            phase["steps"] = [{"text": step["text"]} for step in phase["steps"]]
+        text = _with_checksum(document, indent=None)
     if len(text) > PLAN_BYTES:
         found = f"the plan has {len(text):,} bytes, but a saved plan may have at most {PLAN_BYTES:,}"
         hint = "remove fewer servers at a time, or deploy without a saved plan"
@@ -71,6 +75,10 @@ def write_plan(path: Path, environment: Environment, made: Plan, price: Price, b
             f"can't write {path}: {error.strerror or error}",
             hint="free space there, or name another file with --out",
         ) from error
+
+
+def _with_checksum(document: dict[str, Any], indent: int | None) -> str:
+    return json.dumps(document | {"checksum": digest(document)}, indent=indent) + "\n"
 
 
 def is_plan(path: Path) -> bool:
