@@ -127,7 +127,8 @@ class Deployment:
             return
         state, self.state = self.state, State.UNKNOWN  # until the steps have worked
         if state is State.BARE:
-            self._shardwright("deploy", SPEC)
+            # After a failed case, the hosts are wiped, but the backups that the spec names still have their keys.
+            self._shardwright("deploy", SPEC, *(("--allow", "starts-empty") if self.size.backups else ()))
             self._lengthen_ledger()
         if state is State.STOPPED:
             self._shardwright("start", SPEC)
