@@ -61,7 +61,7 @@ class Programs:
         self._root, self._sources = scratch / "native", scratch / "sources"
         self._compiled: dict[Entry, Entry] = {}
         self._root.mkdir()
-        (scratch / "native.tar").write_bytes(layer(system))
+        (scratch / "native.tar").write_bytes(layer(system).whole())
         run("tar", "--extract", "--no-same-owner", f"--file={scratch / 'native.tar'}", cwd=self._root)
 
     def applets(self) -> list[str]:

@@ -8,8 +8,10 @@ import pytest
 
 from shardwright.adapters import ssh_config
 from shardwright.app.project.image_project import project_files
+from shardwright.app.project.tool_image import write_tool_image
 from shardwright.errors import ShardwrightError
 from shardwright.platforms.kubernetes.control.client import kubeconfig_loader
+from shardwright.platforms.kubernetes.control.images.image_libraries import surroundings
 from shardwright.spec.local_files.regular_files import read_configuration
 
 KUBECONFIG = """
@@ -30,6 +32,11 @@ def pack(file):
     project_files(file.parent)
 
 
+def add_program(file):
+    file.chmod(0o755)
+    write_tool_image(file.with_name("tool.tar"), None, {}, [str(file)], None)
+
+
 @pytest.mark.parametrize(
     ("read", "limit"),
     [
@@ -37,6 +44,8 @@ def pack(file):
         pytest.param(lambda file: kubeconfig_loader.load(str(file), ""), "33,554,432", id="kubeconfig"),
         pytest.param(log_in_with_token, "33,554,432", id="token"),
         pytest.param(pack, "1,073,741,824", id="project"),
+        pytest.param(add_program, "1,073,741,824", id="program"),
+        pytest.param(surroundings, "1,073,741,824", id="busybox"),
     ],
 )
 def test_a_large_file_is_refused_unread(tmp_path, read, limit):

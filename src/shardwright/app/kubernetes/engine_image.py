@@ -7,7 +7,8 @@ from __future__ import annotations
 
 import platform
 from collections import Counter
-from collections.abc import Sequence
+from collections.abc import Iterable, Iterator, Sequence
+from contextlib import contextmanager
 from dataclasses import dataclass
 from functools import cache
 from pathlib import Path
@@ -115,13 +116,20 @@ def _engine(manifest: Manifest) -> EngineFiles:
     )
 
 
-def write_archive(archive: bytes, output: Path) -> None:
+def write_archive(archive: bytes | Iterable[bytes], output: Path) -> None:
     """Write the file whole or not at all.
 
     Raises:
         ApplyError: ``image-unwritable``.
     """
-    try:
+    with writing_archive(output):
         write_whole(output, archive)
+
+
+@contextmanager
+def writing_archive(output: Path) -> Iterator[None]:
+    """Turn an `OSError` into ``image-unwritable``."""
+    try:
+        yield
     except OSError as error:
         raise ApplyError("image-unwritable", f"{output}: {error.strerror}", hint="name another place") from None

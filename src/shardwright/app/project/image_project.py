@@ -12,11 +12,10 @@ from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
 
-from shardwright.errors import ApplyError
 from shardwright.model.backup_place import cluster_of
-from shardwright.model.input_limits import IMAGE_FILE_BYTES, SPEC_BYTES
+from shardwright.model.input_limits import SPEC_BYTES
 from shardwright.model.wording import count, listed
-from shardwright.spec.local_files.regular_files import read_regular
+from shardwright.platforms.kubernetes.control.images.image_libraries import read_image_file
 
 _MADE_BY_PROGRAMS = ("__pycache__", "reports")
 _SPEC_KEYS = (r"(?m)^name:", r"(?m)^(hosts|platform|kubernetes|engine|backup):")
@@ -66,7 +65,7 @@ def project_files(top: Path, without: Sequence[Path | None] = ()) -> ProjectFile
     needed: set[Path] = set()
     passwords: set[Path] = set()
     for spec in filter(_is_spec, files):
-        text = re.sub(r"(?m)(^|\s)#.*", "", _read(spec).decode("utf-8", "replace"))
+        text = re.sub(r"(?m)(^|\s)#.*", "", read_image_file(spec).decode("utf-8", "replace"))
         needed |= {spec, *_needs(spec, text, top)}
         passwords |= {path.resolve() for path in _places(_PASSWORD_FILE.findall(text), spec.parent)}
     chosen = ProjectFiles()
@@ -99,7 +98,7 @@ def _is_spec(file: Path) -> bool:
     if file.name == "cluster.yml":
         return True
     may_be_spec = os.access(file, os.R_OK) and file.stat().st_size <= SPEC_BYTES
-    text = _read(file).decode("utf-8", "replace") if may_be_spec else ""
+    text = read_image_file(file).decode("utf-8", "replace") if may_be_spec else ""
     return all(re.search(keys, text) for keys in _SPEC_KEYS)
 
 
@@ -133,12 +132,4 @@ def _why_private(file: Path, top: Path, passwords: set[Path]) -> str:
         return "it may hold a password"
     if any(cluster_of(path.name) or _DATA.fullmatch(path.name) for path in way):
         return "it holds data of servers"
-    return "it holds a private key" if _PRIVATE_KEY.search(_read(file)) else ""
-
-
-def _read(file: Path) -> bytes:
-    try:
-        return read_regular(file, IMAGE_FILE_BYTES)[0]
-    except OSError as error:
-        hint = "make it readable, or move it away"
-        raise ApplyError("image-source-missing", f"{file}: {error.strerror}", hint=hint) from None
+    return "it holds a private key" if _PRIVATE_KEY.search(read_image_file(file)) else ""

@@ -1,7 +1,7 @@
 """`shardwright image tool`: packs shardwright itself into an image, for the reconciler and for scheduled backups.
 
 The layers are ordered by how often they change: Python with the dependencies, shardwright, the project. Nodes and
-registries store the large first one only once.
+registries store the large first one only once. Files wait in a temporary file, so the image is never in memory.
 """
 
 from __future__ import annotations
@@ -11,18 +11,21 @@ import os
 import platform
 import shutil
 import ssl
-from collections.abc import Iterator, Mapping, Sequence
-from contextlib import suppress
+import tempfile
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from contextlib import ExitStack, suppress
 from importlib import metadata
+from itertools import chain
 from pathlib import Path
+from typing import IO
 
-from shardwright.app.kubernetes.engine_image import BuiltImage, write_archive
+from shardwright.app.kubernetes.engine_image import write_archive, writing_archive
 from shardwright.app.project import installed_files
 from shardwright.app.project.installed_files import PACKAGES, PYTHON, Files, entries_of
 from shardwright.errors import ApplyError
 from shardwright.platforms.kubernetes.bundled_image import REGISTRY, USER
-from shardwright.platforms.kubernetes.control.images.image_libraries import needed, surroundings
-from shardwright.platforms.kubernetes.oci_archive import ARCHITECTURES, Entry, layer, stacked
+from shardwright.platforms.kubernetes.control.images.image_libraries import needed, read_image_file, surroundings
+from shardwright.platforms.kubernetes.oci_archive import ARCHITECTURES, Entry, Streamed, layer, stacked
 
 CERTIFICATES = "etc/ssl/certs/ca-certificates.crt"
 CONTAINER = {
@@ -45,14 +48,16 @@ SYSTEM_FILES = {
     "etc/group": "root:x:0:\nshardwright:x:999:\n",
     "etc/nsswitch.conf": "passwd: files\ngroup: files\nhosts: files dns\n",
 }
+_PART = 1 << 20
 
 
-def build_tool_image(
-    name: str | None, project: Mapping[str, Path], programs: Sequence[str] = (), cache: Path | None = None
-) -> BuiltImage:
-    """Build the image for the architecture of this machine.
+def write_tool_image(
+    output: Path, name: str | None, project: Mapping[str, Path], programs: Sequence[str], cache: Path | None
+) -> tuple[str, str]:
+    """Write the image for the architecture of this machine. Returns its name and its digest.
 
     Args:
+        output: the archive.
         name: its name; None: a name that is unique to its content, in a registry that does not exist.
         project: the files of its working directory, by their paths there.
         programs: names or paths of programs to add.
@@ -65,13 +70,43 @@ def build_tool_image(
         text = f"this machine is {platform.system()} on {platform.machine()}; wanted Linux on x86_64 or aarch64"
         raise ApplyError("image-source-missing", text, hint="build the image on Linux, or from the Containerfile")
     added = {f"usr/bin/{Path(program).name}": _find(program) for program in programs}
-    own = [*entries_of(installed_files.own_files()), Entry("usr/bin/shardwright", 0o755, PROGRAM.encode())]
-    layers = [_first_layer(added, cache), layer(own)]
-    if project:
-        layers.append(layer(_copy(f"project/{path}", file) for path, file in project.items()))
-    made = stacked(platform.machine(), layers, CONTAINER)
-    name = name or f"{REGISTRY}/shardwright:{metadata.version('shardwright')}-{made.digest.partition(':')[2][:12]}"
-    return BuiltImage(name, made.digest, made.archive(name))
+    copies = [_copy(path, file) for path, file in added.items()]
+    with ExitStack() as held:
+        set_aside = spool_beside(output, held)
+        program = Entry("usr/bin/shardwright", 0o755, PROGRAM.encode())
+        own = layer(chain(entries_of(installed_files.own_files()), [program]), set_aside)
+        modules = installed_files.python_files() | installed_files.dependency_files()
+        modules |= _libraries(modules, added)
+        layers = [_first_layer([*_system_entries(), *copies], modules, cache, set_aside, held), own]
+        if project:
+            layers.append(layer((_copy(f"project/{path}", file) for path, file in project.items()), set_aside))
+        made = stacked(platform.machine(), layers, CONTAINER)
+        name = name or f"{REGISTRY}/shardwright:{metadata.version('shardwright')}-{made.digest.partition(':')[2][:12]}"
+        write_archive(made.streamed_archive(name).parts(), output)
+    return name, made.digest
+
+
+def spool_beside(output: Path, held: ExitStack) -> Callable[[bytes], Streamed]:
+    """A function that moves bytes into a file without a name, until `held` closes. ``$TMPDIR`` may be in memory."""
+    with writing_archive(output):
+        file = held.enter_context(tempfile.TemporaryFile(buffering=0, dir=output.parent))  # noqa: SIM115
+
+    def set_aside(data: bytes) -> Streamed:
+        start, rest = file.tell(), memoryview(data)
+        with writing_archive(output):
+            while rest:
+                rest = rest[file.write(rest) :]
+        return _stretch(file, start, len(data))
+
+    return set_aside
+
+
+def _stretch(file: IO[bytes], start: int, size: int) -> Streamed:
+    def parts() -> Iterator[bytes]:
+        for done in range(0, size, _PART):
+            yield os.pread(file.fileno(), min(_PART, size - done), start + done)
+
+    return Streamed(size, parts)
 
 
 def _find(program: str) -> Path:
@@ -81,20 +116,21 @@ def _find(program: str) -> Path:
     raise ApplyError("image-source-missing", text, hint="install it, or give its path")
 
 
-def _first_layer(programs: Files, cache: Path | None) -> bytes:
-    """Python, the dependencies, a shell, `programs`, and the libraries of them all."""
-    modules = installed_files.python_files() | installed_files.dependency_files()
-    modules |= _libraries(modules, programs)
-    system = [*_system_entries(), *(_copy(path, file) for path, file in programs.items())]
+def _first_layer(
+    system: Sequence[Entry], modules: Files, cache: Path | None, set_aside: Callable[[bytes], Streamed], held: ExitStack
+) -> Streamed:
+    """A shell and added programs; Python, the dependencies, and the libraries of them all."""
+    entries = chain(system, entries_of(modules))
     if cache is None:
-        return layer([*system, *entries_of(modules)])
+        return layer(entries, set_aside)
     kept = cache / f"{_fingerprint(modules, system)}.tar"
     with suppress(OSError):
-        return kept.read_bytes()
-    made = layer([*system, *entries_of(modules)])
+        file = held.enter_context(kept.open("rb"))
+        return _stretch(file, 0, os.fstat(file.fileno()).st_size)
+    made = layer(entries, set_aside)
     with suppress(OSError):  # writing the file reports the reason
         cache.mkdir(parents=True, exist_ok=True)
-    write_archive(made, kept)
+    write_archive(made.parts(), kept)
     return made
 
 
@@ -126,15 +162,15 @@ def _system_entries() -> Iterator[Entry]:
 
 
 def _copy(path: str, file: Path) -> Entry:
-    try:
-        return Entry(path, 0o755 if file.stat().st_mode & 0o100 else 0o644, file.read_bytes())
-    except OSError as error:
-        raise ApplyError("image-source-missing", f"{file}: {error.strerror}", hint="make it readable") from None
+    data = read_image_file(file)
+    return Entry(path, 0o755 if file.stat().st_mode & 0o100 else 0o644, data)
 
 
 def _fingerprint(modules: Files, system: Sequence[Entry]) -> str:
     """Changes with each file of the first layer, and with the code that packs them."""
-    digest = hashlib.sha256(Path(installed_files.__file__).read_bytes() + layer(system))
+    digest = hashlib.sha256(Path(installed_files.__file__).read_bytes())
+    for part in layer(system).parts():
+        digest.update(part)
     for path, file in sorted(modules.items()):
         facts = file.stat()
         digest.update(os.fsencode(f"{path} {facts.st_size} {facts.st_mtime_ns}\n"))

@@ -72,9 +72,8 @@ def image_tool(
 
     The reconciler and scheduled backups run this image. It is made of this machine's Python and this installation.
     """
-    from shardwright.app.kubernetes.engine_image import write_archive
     from shardwright.app.project.image_project import project_files
-    from shardwright.app.project.tool_image import build_tool_image
+    from shardwright.app.project.tool_image import write_tool_image
 
     if name is not None and not re.fullmatch(_NAME, name, re.ASCII):
         raise click.UsageError(f"--name is {name!r}; wanted registry, path and tag: registry.example.com/shardwright:1")
@@ -83,6 +82,5 @@ def image_tool(
         chosen = project_files(project, without=(out, cache))
         files = chosen.packed
         echo("\n".join(chosen.lines), err=True)
-    built = build_tool_image(name, files, programs, cache)
-    write_archive(built.archive, out)
-    echo(f"{built.name}\n{built.digest}")
+    name, digest = write_tool_image(out, name, files, programs, cache)
+    echo(f"{name}\n{digest}")

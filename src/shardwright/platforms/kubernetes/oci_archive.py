@@ -8,11 +8,10 @@ from __future__ import annotations
 
 import gzip
 import hashlib
-import io
 import json
 import posixpath
 import tarfile
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any
 
@@ -39,6 +38,40 @@ class Entry:
 
 
 @dataclass(frozen=True, slots=True)
+class Streamed:
+    """Bytes that need not be in memory. Each call of `parts` gives all of them, in order."""
+
+    size: int
+    parts: Callable[[], Iterable[bytes]]
+
+    @classmethod
+    def of(cls, data: bytes) -> Streamed:
+        """Bytes that are in memory."""
+        return cls(len(data), lambda: (data,))
+
+    @classmethod
+    def chained(cls, pieces: Sequence[Streamed]) -> Streamed:
+        """One piece after the other."""
+
+        def parts() -> Iterator[bytes]:
+            for piece in pieces:
+                yield from piece.parts()
+
+        return cls(sum(piece.size for piece in pieces), parts)
+
+    def whole(self) -> bytes:
+        """All of it in memory."""
+        return b"".join(self.parts())
+
+    def sha256(self) -> str:
+        """Its hash, in hexadecimal."""
+        digest = hashlib.sha256()
+        for part in self.parts():
+            digest.update(part)
+        return digest.hexdigest()
+
+
+@dataclass(frozen=True, slots=True)
 class Image:
     """An image, or an index of images.
 
@@ -49,7 +82,7 @@ class Image:
     """
 
     descriptor: Mapping[str, Any]
-    blobs: Mapping[str, bytes]
+    blobs: Mapping[str, Streamed]
     arch: str = ""
 
     @property
@@ -58,18 +91,21 @@ class Image:
         return str(self.descriptor["digest"])
 
     def archive(self, name: str) -> bytes:
+        """The result of `streamed_archive`, in memory."""
+        return self.streamed_archive(name).whole()
+
+    def streamed_archive(self, name: str) -> Streamed:
         """The OCI archive.
 
         A container runtime imports the image from it as `name`, which must have a registry and a tag.
         """
         named = {**self.descriptor, "annotations": {"io.containerd.image.name": name}}
-        return _tar(
-            [
-                Entry("oci-layout", 0o644, _json({"imageLayoutVersion": "1.0.0"})),
-                Entry("index.json", 0o644, _json({"schemaVersion": 2, "manifests": [named]})),
-                *(Entry(f"blobs/sha256/{digest}", 0o644, data) for digest, data in sorted(self.blobs.items())),
-            ]
-        )
+        files = {
+            "oci-layout": _json({"imageLayoutVersion": "1.0.0"}),
+            "index.json": _json({"schemaVersion": 2, "manifests": [named]}),
+            **{f"blobs/sha256/{digest}": self.blobs[digest] for digest in sorted(self.blobs)},
+        }
+        return _tar([_member(Entry(path, 0o644), content) for path, content in files.items()])
 
 
 def image(arch: str, entries: Iterable[Entry], container: Mapping[str, Any]) -> Image:
@@ -77,16 +113,21 @@ def image(arch: str, entries: Iterable[Entry], container: Mapping[str, Any]) -> 
     return stacked(arch, [layer(entries)], container)
 
 
-def layer(entries: Iterable[Entry]) -> bytes:
-    """A layer with the entries and all their parent directories. Of two entries with one path, the later one counts."""
-    found = {entry.path: entry for entry in entries}
-    for path in list(found):
-        while path := posixpath.dirname(path):
-            found.setdefault(path, Entry(path))
-    return _tar(found[path] for path in sorted(found))
+def layer(entries: Iterable[Entry], set_aside: Callable[[bytes], Streamed] = Streamed.of) -> Streamed:
+    """A layer with the entries and all their parent directories. Of two entries with one path, the later one counts.
+
+    A layer is sorted, so each file must wait until all are known. `set_aside` can let it wait outside of the memory.
+    """
+    members = {}
+    for entry in entries:
+        members[entry.path] = _member(entry, None if entry.data is None else set_aside(entry.data))
+    for path in list(members):
+        while (path := posixpath.dirname(path)) and path not in members:
+            members[path] = _member(Entry(path), None)
+    return _tar([members[path] for path in sorted(members)])
 
 
-def stacked(arch: str, layers: Sequence[bytes], container: Mapping[str, Any], *, compress: bool = False) -> Image:
+def stacked(arch: str, layers: Sequence[Streamed], container: Mapping[str, Any], *, compress: bool = False) -> Image:
     """Build an image.
 
     Args:
@@ -99,7 +140,7 @@ def stacked(arch: str, layers: Sequence[bytes], container: Mapping[str, Any], *,
     packed = [_described("layer.v1.tar", data) for data in layers]
     contents = [one["digest"] for one in packed]
     if compress:
-        layers = [gzip.compress(data, compresslevel=6, mtime=0) for data in layers]
+        layers = [Streamed.of(gzip.compress(data.whole(), compresslevel=6, mtime=0)) for data in layers]
         packed = [_described("layer.v1.tar+gzip", data) for data in layers]
     config = _json(
         {
@@ -117,7 +158,7 @@ def stacked(arch: str, layers: Sequence[bytes], container: Mapping[str, Any], *,
         }
     )
     blobs = {one["digest"].removeprefix("sha256:"): data for one, data in zip(packed, layers, strict=True)}
-    blobs |= {hashlib.sha256(data).hexdigest(): data for data in (config, manifest)}
+    blobs |= {data.sha256(): data for data in (config, manifest)}
     return Image(_described("manifest.v1+json", manifest), blobs, arch)
 
 
@@ -128,35 +169,42 @@ def joined(images: Sequence[Image]) -> Image:
     listed = [{**one.descriptor, "platform": _platform(one.arch)} for one in sorted(images, key=lambda one: one.arch)]
     index = _json({"schemaVersion": 2, "mediaType": f"{_KIND}.index.v1+json", "manifests": listed})
     blobs = {digest: data for one in images for digest, data in one.blobs.items()}
-    return Image(_described("index.v1+json", index), {**blobs, hashlib.sha256(index).hexdigest(): index})
+    return Image(_described("index.v1+json", index), {**blobs, index.sha256(): index})
 
 
 def _platform(arch: str) -> dict[str, str]:
     return {"architecture": ARCHITECTURES[arch], "os": "linux"}
 
 
-def _described(kind: str, data: bytes) -> dict[str, Any]:
+def _described(kind: str, data: Streamed) -> dict[str, Any]:
     """The descriptor with which other parts of an image refer to these bytes."""
-    digest = f"sha256:{hashlib.sha256(data).hexdigest()}"
-    return {"mediaType": f"{_KIND}.{kind}", "digest": digest, "size": len(data)}
+    return {"mediaType": f"{_KIND}.{kind}", "digest": f"sha256:{data.sha256()}", "size": data.size}
 
 
-def _json(value: object) -> bytes:
-    return json.dumps(value, sort_keys=True, separators=(",", ":")).encode()
+def _json(value: object) -> Streamed:
+    return Streamed.of(json.dumps(value, sort_keys=True, separators=(",", ":")).encode())
 
 
-def _tar(entries: Iterable[Entry]) -> bytes:
-    """A tar archive in which root owns everything, and without timestamps."""
-    raw = io.BytesIO()
-    with tarfile.open(fileobj=raw, mode="w", format=tarfile.PAX_FORMAT) as tar:
-        for entry in entries:
-            info = tarfile.TarInfo(entry.path)
-            info.mode = entry.mode
-            if entry.link:
-                info.type, info.linkname = tarfile.SYMTYPE, entry.link
-            elif entry.data is None:
-                info.type = tarfile.DIRTYPE
-            else:
-                info.size = len(entry.data)
-            tar.addfile(info, io.BytesIO(entry.data or b""))
-    return raw.getvalue()
+def _member(entry: Entry, content: Streamed | None) -> Streamed:
+    """An entry as a part of a tar archive, with `content` in place of its data. Root owns it, and it has no time."""
+    info = tarfile.TarInfo(entry.path)
+    info.mode = entry.mode
+    if entry.link:
+        info.type, info.linkname = tarfile.SYMTYPE, entry.link
+    elif content is None:
+        info.type = tarfile.DIRTYPE
+    else:
+        info.size = content.size
+        header = Streamed.of(info.tobuf(tarfile.PAX_FORMAT))
+        return Streamed.chained([header, content, _zeros(-content.size % tarfile.BLOCKSIZE)])
+    return Streamed.of(info.tobuf(tarfile.PAX_FORMAT))
+
+
+def _tar(members: Sequence[Streamed]) -> Streamed:
+    """The archive ends with two empty blocks, and is filled up to a whole record."""
+    blocks = Streamed.chained([*members, _zeros(2 * tarfile.BLOCKSIZE)])
+    return Streamed.chained([blocks, _zeros(-blocks.size % tarfile.RECORDSIZE)])
+
+
+def _zeros(size: int) -> Streamed:
+    return Streamed(size, lambda: (bytes(size),))

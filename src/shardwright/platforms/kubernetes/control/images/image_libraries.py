@@ -9,7 +9,9 @@ from collections.abc import Sequence
 from pathlib import Path
 
 from shardwright.errors import ApplyError
+from shardwright.model.input_limits import IMAGE_FILE_BYTES
 from shardwright.platforms.kubernetes.bundled_image import Surroundings
+from shardwright.spec.local_files.regular_files import read_regular
 
 _LOADED_LATER = ("libnss_files.so.2", "libnss_dns.so.2", "libresolv.so.2")
 """Libraries that glibc before 2.34 loads only when it looks up a name, so `ldd` does not list them."""
@@ -22,7 +24,8 @@ def surroundings(busybox: Path | None = None) -> Surroundings:
         busybox: the program to use; None to search for it in PATH.
 
     Raises:
-        ApplyError: ``image-no-busybox``, or ``image-no-library`` if this machine lacks a library that it needs.
+        ApplyError: ``image-no-busybox``; ``image-source-missing``; or ``image-no-library`` if this machine lacks a
+            library that it needs.
     """
     found = busybox or shutil.which("busybox")
     if found is None:
@@ -31,8 +34,22 @@ def surroundings(busybox: Path | None = None) -> Surroundings:
             "image-no-busybox", "the image's shell is busybox, and there is none on this machine", hint=hint
         )
     shell, hint = Path(found), "name a busybox that is linked statically: --busybox FILE"
+    program = read_image_file(shell)
     libraries = {path: Path(path).read_bytes() for path in needed([shell], hint)}
-    return Surroundings(shell.read_bytes(), tuple(sorted(_run(str(shell), "--list").split())), libraries)
+    return Surroundings(program, tuple(sorted(_run(str(shell), "--list").split())), libraries)
+
+
+def read_image_file(file: Path) -> bytes:
+    """The content of a file that the user wants in an image.
+
+    Raises:
+        ApplyError: ``image-source-missing``: it can't be read, or is too large.
+    """
+    try:
+        return read_regular(file, IMAGE_FILE_BYTES)[0]
+    except OSError as error:
+        hint = "make it readable, or leave it out"
+        raise ApplyError("image-source-missing", f"{file}: {error.strerror}", hint=hint) from None
 
 
 def needed(programs: Sequence[Path], hint: str = "") -> list[str]:
