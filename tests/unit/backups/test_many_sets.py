@@ -16,6 +16,7 @@ from shardwright.app.options.parse_request import parse_request
 from shardwright.app.session import Session
 from shardwright.backups.control import backup_directory
 from shardwright.backups.control.backup_directory import read_set
+from shardwright.backups.control.remote_stores import HostStore
 from shardwright.backups.control.store import delete_backup, open_store, sets_to_choose_from
 from shardwright.backups.manifest import to_json
 from shardwright.errors import ObservationError
@@ -224,3 +225,34 @@ def test_a_failed_download_of_an_older_set_stops_no_restore(tmp_path):
     store = open_store(remote_with(tmp_path, (OWNER, 0), (OWNER, 2), (STAGING, 2)))
     for _ in range(2):  # by the second pass, the remote would give them
         assert [listed.is_unseen for listed in sets_to_choose_from(store, OWNER)] == [False, True, True]
+
+
+def test_a_failed_download_lets_nobody_delete_the_newest_set(tmp_path):
+    place = remote_with(tmp_path, (OWNER, 2), (OWNER, 0))
+    with pytest.raises(ObservationError, match=r"20260109.* may be the newest good backup.* Input/output error"):
+        delete_backup(place / max(tmp_path.iterdir()).name)
+
+
+def after_a_flush(directory):
+    """A remote whose newest set is empty. It fails to give the manifest of the one before, which has keys."""
+    place = remote_with(directory, (OWNER, 2))
+    name = OWNER.set_name("20260110T000000Z")
+    folder = write_set(directory, 10, (0, 0, 0), owner=OWNER).rename(directory / name)
+    (folder / "manifest.json").write_text(to_json(replace(read_set(folder), name=name)))
+    return place, read_set(folder)
+
+
+def test_a_failed_download_makes_no_restore_take_an_emptied_set(tmp_path):
+    place, _ = after_a_flush(tmp_path)
+    request = parse_request(Command.RESTORE, {"from_backup": tmp_path})
+    with pytest.raises(
+        ObservationError, match=r"20260109.* may have keys that .*20260110.* lacks.* Input/output error"
+    ):
+        chosen_set(place, OWNER, request, no_progress).__enter__()
+
+
+def test_the_second_copy_of_a_set_that_a_remote_fails_to_give_stays(tmp_path, monkeypatch):
+    place, newest = after_a_flush(tmp_path)
+    monkeypatch.setattr(HostStore, "read_record", lambda *_: b"")
+    old = OldSets(Session(None, None, None, warn=pytest.fail), place, newest, 1)
+    assert (old.keep, old.kept_names) == (1, [min(tmp_path.iterdir()).name])

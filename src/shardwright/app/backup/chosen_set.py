@@ -12,7 +12,7 @@ from pathlib import Path
 from shardwright.app.request import Into, Request
 from shardwright.backups.control.remote_stores import HostStore
 from shardwright.backups.control.set_reader import SetReader, open_set
-from shardwright.backups.control.store import Store, newest_set, open_store, sets_to_choose_from
+from shardwright.backups.control.store import Store, newest_set, open_store, sets_to_choose_from, unseen_set
 from shardwright.backups.ownership import candidates, likely_own, newest_of_each
 from shardwright.backups.retention import (
     Collapse,
@@ -144,10 +144,10 @@ def _same_deployment(store: Store, chosen: ListedSet) -> Iterator[ListedSet]:
 
 
 def _earlier(store: Store, newest: ListedSet) -> Iterator[ListedSet]:
-    """The whole sets before `newest`, the newest first."""
+    """The sets before `newest` that are whole or may be, the newest first."""
     assert newest.backup is not None
     cluster = newest.backup.cluster
-    whole = (listed for listed in _same_deployment(store, newest) if listed.is_whole_of(cluster))
+    whole = (listed for listed in _same_deployment(store, newest) if listed.is_unseen or listed.is_whole_of(cluster))
     return islice(dropwhile(lambda listed: listed.folder != newest.folder, whole), 1, None)
 
 
@@ -165,7 +165,8 @@ def _refuse_collapsed(store: Store, newest: ListedSet, request: Request) -> None
     if all(snapshot.counts.keys for snapshot in wanted):
         return
     for listed in _earlier(store, newest):
-        assert listed.backup is not None
+        if listed.backup is None:
+            raise unseen_set(listed, f"may have keys that the newest backup, {backup.name}, lacks")
         if not (lost := emptied(wanted, listed.backup)):
             continue
         text = f"the newest backup, {backup.name}, has {count(backup.keys, 'key')}"

@@ -26,6 +26,7 @@ class _Survey:
         has_arrived: whether the new set is whole there.
         spared: the sets that stay, because they have far more keys than the later ones.
         loaded: the newest set that a server has loaded, which stays too.
+        unseen: the sets whose manifests the remote has failed to give. Each might be one of these two kinds.
         expired: the deployment's own sets that `keep` leaves no room for.
         doubtful: those that would be expired, if they were known to be its own.
         foreign: how many whole sets belong to other deployments of this name.
@@ -35,6 +36,7 @@ class _Survey:
     has_arrived: bool = False
     spared: list[ListedSet] = field(default_factory=list)
     loaded: Place | None = None
+    unseen: list[Place] = field(default_factory=list)
     expired: list[Place] = field(default_factory=list)
     doubtful: list[Place] = field(default_factory=list)
     foreign: int = 0
@@ -62,7 +64,7 @@ class OldSets:
     @property
     def kept_names(self) -> list[str]:
         """The names of the sets that stay, however old they are."""
-        folders = (*(listed.folder for listed in self._found.spared), self._found.loaded)
+        folders = (*(listed.folder for listed in self._found.spared), self._found.loaded, *self._found.unseen)
         return [folder.name for folder in folders if folder is not None]
 
     @property
@@ -112,6 +114,8 @@ class OldSets:
             if listed.folder.name == newest.name:
                 found.has_arrived = listed.backup is not None
                 continue
+            if listed.is_unseen:
+                found.unseen.append(listed.folder)
             if collapse.spares(listed):
                 found.spared.append(listed)
             is_old = among_all.ends(listed)

@@ -94,13 +94,18 @@ def sets_to_choose_from(store: Store, owner: Owner) -> Iterator[ListedSet]:
     has_own = False
     for listed in store.newest_first(owner.cluster):
         if listed.is_unseen and not has_own:
-            text = f"{listed.folder} may be the newest backup of this deployment, but can't be read: {listed.fault}"
-            hint = "run the same command again; or name the folder of another backup (in a deploy: as from_backup): "
-            hint += f"shardwright backup list {place_arguments(listed.folder.parent)}"
-            raise ObservationError("backups-unreadable", text, hint=hint)
+            raise unseen_set(listed, "may be the newest backup of this deployment")
         if listed.is_whole_of(owner.cluster) and listed.owner is not None and owner.matches(listed.owner):
             has_own = True
         yield listed
+
+
+def unseen_set(listed: ListedSet, doubt: str) -> ObservationError:
+    """The error of a restore that can't choose without a manifest that the remote fails to give."""
+    hint = "run the same command again; or name the folder of the backup that you want (in a deploy: as from_backup): "
+    hint += f"shardwright backup list {place_arguments(listed.folder.parent)}"
+    text = f"{listed.folder} {doubt}, but can't be read: {listed.fault}"
+    return ObservationError("backups-unreadable", text, hint=hint)
 
 
 def newest_set(sets: Iterable[ListedSet], cluster: str) -> tuple[ListedSet | None, list[ListedSet]]:
@@ -124,8 +129,15 @@ def delete_backup(folder: Place, progress: Progress = no_progress) -> None:
         ShardwrightError: ``backup-newest``, or see `Store`.
     """
     store = open_store(folder.parent, progress=progress)
-    backup = next((listed.backup for listed in store.newest_first() if listed.folder.name == folder.name), None)
-    if backup is not None and not backup.partial:
+    by_hand = f": rm -r {folder}"
+    if isinstance(folder, Remote):
+        by_hand = f" on a host: rm -r {folder.address}" if is_on_hosts(folder) else f" with {folder.program}"
+    found = next((listed for listed in store.newest_first() if listed.folder.name == folder.name), None)
+    if found is not None and found.is_unseen:
+        text = f"{folder} may be the newest good backup, but can't be read: {found.fault}"
+        hint = f"run the same command again; or delete it yourself{by_hand}"
+        raise ObservationError("backups-unreadable", text, hint=hint)
+    if found is not None and (backup := found.backup) is not None and not backup.partial:
         rows = takewhile(lambda listed: listed.folder.name != folder.name, store.newest_first())
         newer = (listed for listed in rows if listed.is_whole_of(backup.cluster))
         if (owner := backup.owner) is not None:
@@ -133,9 +145,6 @@ def delete_backup(folder: Place, progress: Progress = no_progress) -> None:
         if not any(_is_good(store, listed) for listed in newer):
             text = f"{backup.cluster} has no newer good backup than {folder}"
             text += f", which is of {backup.owner}" if backup.owner else ""
-            by_hand = f": rm -r {folder}"
-            if isinstance(folder, Remote):
-                by_hand = f" on a host: rm -r {folder.address}" if is_on_hosts(folder) else f" with {folder.program}"
             raise PlanError("backup-newest", text, hint=f"back up again first; or delete it yourself{by_hand}")
     store.delete([folder.name])
 
