@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from contextlib import suppress
+from dataclasses import replace
 
 import pytest
 from tests.kit.fake_cluster.replication import ENDLESS
@@ -13,8 +14,9 @@ from tests.kit.simulation.strategies import topology
 from shardwright.members.run_context import RunContext
 from shardwright.members.settings.control.undo_leftovers import undo_leftovers
 from shardwright.modes.cluster.control.observation.observe import read_state
-from shardwright.modes.cluster.control.phases.sync_delay import syncing_at_once
+from shardwright.modes.cluster.control.phases.sync_delay import AwaitedSyncs, syncing_at_once
 from shardwright.modes.cluster.control.run import await_ready, wait_until_whole
+from shardwright.modes.cluster.merge_views import with_views
 
 DELAY, ENOUGH = "repl-diskless-sync-delay", "repl-diskless-sync-max-replicas"
 
@@ -130,3 +132,25 @@ def test_a_deploy_undoes_that_also_on_a_host_that_it_leaves_out() -> None:
     primary.settings |= {DELAY: "0", ENOUGH: "1"}
     deploy(scene.wanted.leaving_out([primary.seat.host]), scene.cluster)
     assert scene.settings() == {("5", "0")}
+
+
+def test_a_primary_keeps_its_delay_for_a_replica_that_can_not_read_its_snapshots() -> None:
+    """That replica asks again and again, and only the delay spaces the forks."""
+    scene = Started()
+    scene.start()
+    scene.cluster.clock.sleep(0.3)
+    state, old = read_state(scene.wanted, scene.transport), scene.replicas[0].seat
+    state = with_views(state, {old: replace(state.views[old], version="8.0.0")})
+    syncs = AwaitedSyncs(scene.transport)
+    syncs.expect(state)
+    syncs.hasten()
+    assert [server.seat for server in scene.primaries if server.settings[DELAY] == "5"] == [state.followed[old]]
+
+
+def test_a_value_of_the_user_marks_no_delay_as_temporary() -> None:
+    scene = Started()
+    for primary in scene.primaries:
+        primary.settings |= {DELAY: "0", ENOUGH: "1"}
+    wanted = replace(scene.wanted, settings=(*scene.wanted.settings, (ENOUGH, "1")))
+    undo_leftovers(wanted, scene.context, sharded=True)
+    assert scene.settings() == {("0", "1")}

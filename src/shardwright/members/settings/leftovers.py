@@ -11,6 +11,7 @@ from shardwright.server.temporary_settings import (
     FENCE,
     FENCE_LAG,
     FENCED,
+    NO_COPY_DELAY,
     NO_ELECTIONS,
     NODE_TIMEOUT,
     REPLICA_MIGRATION,
@@ -31,6 +32,8 @@ def leftovers(servers: Servers, settings: Mapping[str, str], *, sharded: bool) -
             continue
         if row.beside is not None and row.beside not in settings.items():
             continue
+        if row is NO_COPY_DELAY and row.beside in _declared(servers).items():
+            continue  # the user's own value is no mark of a run
         # The guard may prefer a replica that it holds. It restores that itself.
         if row.name in HOLD_SETTINGS and has_hold(settings):
             continue

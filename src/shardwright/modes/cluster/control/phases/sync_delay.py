@@ -60,12 +60,15 @@ class AwaitedSyncs:
         self._hastened: list[Seat] = []
 
     def expect(self, state: ClusterState) -> None:
-        """Watch the primaries that have a replica without a link in `state`."""
-        followed = state.followed
+        """Watch the primaries that have a replica without a link in `state`.
+
+        A stranded replica asks again and again. Only the delay spaces the forks of its primary.
+        """
+        followed, left_alone = state.followed, {*self._hastened, *state.stranded.values()}
         replicas = Counter(followed.values())
         self._replicas = {}
         for seat, primary in followed.items():
-            if state.nodes[seat].view.primary_link_up or primary in self._hastened:
+            if state.nodes[seat].view.primary_link_up or primary in left_alone:
                 continue
             if _is_usual(state.nodes[primary].view.settings):
                 self._replicas[primary] = replicas[primary]
