@@ -34,10 +34,14 @@ class SnapshotStream:
         stream: connected to the server, and logged in.
         take: called with each piece of the snapshot, in order. While the server prepares it, it gets an empty one each
             second.
+
+    Attributes:
+        has_begun: whether the server has announced the snapshot. Then its fork has succeeded.
     """
 
     def __init__(self, stream: socket.socket, take: Callable[[bytes], object]) -> None:
         self._stream, self._take, self._unread = stream, take, b""
+        self.has_begun = False
         stream.settimeout(SILENCE_SECONDS)
 
     def ask(self, command: Command) -> list[bytes] | ReplyError:
@@ -62,6 +66,7 @@ class SnapshotStream:
         kind, _, word = line.partition(b":")
         if line.startswith(b"-"):
             raise SnapshotRefused(line[1:].decode("utf-8", "replace"))
+        self.has_begun = line.startswith(b"$")
         if kind == b"$EOF" and len(word) == MARK:
             _until_mark(self._stream, self._unread, word, self._take)
         elif line[:1] == b"$" and line[1:].isdigit():

@@ -148,6 +148,18 @@ def test_a_server_that_can_not_fork_gets_its_delay_back(server: Server, sender: 
 
 
 @each_release
+def test_a_transfer_that_breaks_leaves_a_delay_that_was_set_meanwhile(server: Server, sender: Sender) -> None:
+    def take(piece: bytes) -> None:
+        if piece:
+            client(server.port).config_set(DELAY, 0)
+            raise OSError("the disk is full")
+
+    with closing(RespTransport(LocalAddresses())) as transport, pytest.raises(OSError, match="full"):
+        request_snapshot(SnapshotStream(sender, take), server.seat, transport, from_disk=False)
+    assert delay(server) == "0"
+
+
+@each_release
 def test_a_refusal_is_quoted(server: Server, sender: Sender) -> None:
     with block(1) as unused:
         client(server.port).replicaof("127.0.0.1", unused[0])

@@ -35,7 +35,8 @@ def request_snapshot(stream: SnapshotStream, seat: Seat, transport: Transport, *
     try:
         stream.receive(send_snapshot_with(COPY_AT_ONCE.command(), _SET_USUAL_DELAY))
     except Exception:  # if the run is stopped, the stream ends before it reports that the fork has failed
-        _restore_delay(seat, transport)
+        if not stream.has_begun:  # later, a delay of 0 is somebody else's
+            _restore_delay(seat, transport)
         raise
 
 
