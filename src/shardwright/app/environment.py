@@ -23,7 +23,15 @@ from shardwright.errors import Problem, SpecError
 from shardwright.members.settings.server_configuration import is_loopback
 from shardwright.model.certificates import Certificates
 from shardwright.model.endpoint import Endpoint
-from shardwright.model.option_words import CHART_MOUNT, UNSAVED, for_environment, for_pods, place_of, with_secrets
+from shardwright.model.option_words import (
+    CHART_MOUNT,
+    ENVIRONMENT,
+    UNSAVED,
+    for_environment,
+    for_pods,
+    place_of,
+    with_secrets,
+)
 from shardwright.model.process import SERVER, beside
 from shardwright.model.seat import Seat
 from shardwright.model.secret import Secret
@@ -94,8 +102,8 @@ class Environment:
     `read_again` is set while placeholders stand for the spec's passwords: see `with_passwords`. `new_password` gives
     the sidecars one if the deployment has none yet. If they got it, `unread_hosts` may have had another one.
 
-    If Ansible has read the spec, a command line finds it with `ansible_options`. `new_connections` then takes the place
-    of our own ssh connections, and `decrypt` opens the files of its vault.
+    If Ansible has read the spec, a command line finds it with the result of `ansible_options`. `new_connections` then
+    takes the place of our own ssh connections, and `decrypt` opens the files of its vault.
     """
 
     path: Path
@@ -113,7 +121,7 @@ class Environment:
     read_again: Callable[[], Environment] | None = field(default=None, repr=False, compare=False)
     new_password: Callable[[], Secret] = field(default=random_password, repr=False, compare=False)
     unread_hosts: tuple[str, ...] = ()
-    ansible_options: tuple[str, ...] = ()
+    ansible_options: Callable[[], tuple[str, ...]] = field(default=tuple, repr=False, compare=False)
     new_connections: Callable[[], AbstractContextManager[Connections]] | None = field(default=None, compare=False)
     decrypt: Decrypt = field(default=without_vault, repr=False, compare=False)
 
@@ -162,11 +170,12 @@ class Environment:
     @property
     def options(self) -> tuple[str, ...]:
         """The options that a command line needs for it."""
-        return self.ansible_options or (("--inventory", self.unnamed_inventory) if self.unnamed_inventory else ())
+        return self.ansible_options() or (("--inventory", self.unnamed_inventory) if self.unnamed_inventory else ())
 
     def worded(self, text: str) -> str:
         """The text with this environment in its commands, and with the name of its file."""
-        wording = for_environment(self.place, self.options, by_ansible=bool(self.ansible_options))
+        options = self.options if ENVIRONMENT in text else ()  # a play reads the variables of all hosts to find them
+        wording = for_environment(self.place, options, by_ansible=bool(options and self.ansible_options()))
         return wording(for_pods(text) if self.spec.kubernetes else text)
 
     @property

@@ -16,7 +16,7 @@ from ansible_collections.shardwright.deploy.plugins.plugin_utils.acting import A
 class ActionModule(Acting):
     def act(self, found, given):
         with open("options", "a") as file:
-            print(*found.environment.ansible_options, file=file)
+            print(*found.environment.ansible_options(), file=file)
         return {}
 """
 """Notes the options that the hints of a role would have. It connects to nothing."""

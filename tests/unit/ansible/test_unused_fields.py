@@ -7,6 +7,7 @@ import pytest
 
 from shardwright.app.environment import read
 from shardwright.frontends.ansible.unused_fields import schedule_note
+from shardwright.model.option_words import DEPLOY_LINE
 
 SPEC = {
     "name": "noted",
@@ -29,5 +30,12 @@ SPEC = {
     ],
 )
 def test_files_take_the_place_of_prompts_and_typed_values(of_play, of_note):
-    environment = replace(read(SPEC, passwords=False), ansible_options=tuple(shlex.split(of_play)))
+    environment = replace(read(SPEC, passwords=False), ansible_options=lambda: tuple(shlex.split(of_play)))
     assert f"  shardwright backup schedule {of_note} --out units  " in schedule_note(environment)
+
+
+def test_the_options_of_a_play_are_found_only_for_a_text_with_a_command():
+    calls = []
+    environment = replace(read(SPEC, passwords=False), ansible_options=lambda: calls.append(1) or ("--become",))
+    assert (environment.worded("restart cache-1"), calls) == ("restart cache-1", [])
+    assert environment.worded(DEPLOY_LINE) == "shardwright deploy --become"

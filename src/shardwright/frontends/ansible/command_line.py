@@ -39,7 +39,7 @@ def environment_of(play: Play, deployment: Deployment, words: Sequence[str], *, 
         return environment_of(play, deployment, words, passwords=True)
 
     read_again = None if passwords else with_passwords
-    return replace(loaded, ansible_options=tuple(words), new_connections=new_connections, read_again=read_again)
+    return replace(loaded, ansible_options=lambda: tuple(words), new_connections=new_connections, read_again=read_again)
 
 
 def explain_missing_passwords(play: Evaluator, deployment: Deployment) -> None:

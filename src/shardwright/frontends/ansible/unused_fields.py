@@ -39,7 +39,7 @@ def schedule_note(environment: Environment) -> str:
         jobs, command = "CronJobs", f"shardwright backup schedule {ENVIRONMENT} --image IMAGE --out jobs"
     else:
         jobs, command = "timers", f"shardwright backup schedule {ENVIRONMENT} --out units"
-    return replace(environment, ansible_options=for_jobs(environment.ansible_options)).worded(
+    return replace(environment, ansible_options=lambda: for_jobs(environment.ansible_options())).worded(
         f"note: backup.schedule is {spec.backup.period}, but no role installs the {jobs} for backups and drills. If you "
         f"have none yet, write them with  {command}  and install them as this shows:  "
         "shardwright explain backup-schedule"

@@ -58,7 +58,7 @@ def schedule(environment: str | None, out: Path, image: str | None, metrics_file
         raise click.UsageError("--metrics is for timers: leave it out with --image")
     _refuse_typed_secrets()
     loaded = read_environment(environment, passwords=False)
-    names = JOB_VARIABLES if loaded.ansible_options or loaded.origin else ()
+    names = JOB_VARIABLES if loaded.ansible_options() or loaded.origin else ()
     variables = {name: shown_path(os.environ[name]) for name in names if os.environ.get(name)}
     files = cron_job_files(loaded, image, variables) if image else timer_files(loaded, metrics_file, variables)
     write_files(out, files)

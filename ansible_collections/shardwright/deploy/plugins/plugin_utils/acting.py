@@ -6,6 +6,7 @@ from __future__ import annotations
 import os
 from collections.abc import Mapping
 from dataclasses import replace
+from functools import cache, partial
 from pathlib import Path
 
 from ansible.errors import AnsibleActionFail, AnsibleError, AnsibleUndefinedVariable
@@ -225,7 +226,8 @@ class Acting(Action):
         if play_checks.is_mitogen(self.play.strategy) and found.is_in_inventory():
             raise play_checks.mitogen_refused(self.play.strategy)
         written = self.written.get("spec") or self.play.written(holders[0], "shardwright_spec")
-        found.environment = replace(found.environment, ansible_options=options_for_commands(found, source, written))
+        options = cache(partial(options_for_commands, found, source, written))  # most tasks show no command
+        found.environment = replace(found.environment, ansible_options=options)
         return found
 
     def act(self, found, given):

@@ -46,6 +46,11 @@ def options_for_commands(cluster: PlayCluster, source: specs.Source, written: An
         source: its spec.
         written: that spec before it was templated.
     """
+    with cluster.play._guard:  # any thread of a run may be the first to need them
+        return _options(cluster, source, written)
+
+
+def _options(cluster: PlayCluster, source: specs.Source, written: Any) -> tuple[str, ...]:
     play, origin = cluster.play, cluster.environment.origin
     try:
         leader = cluster.leader()
