@@ -8,6 +8,7 @@ from shardwright.members.replication.held_servers import HOLD_SETTINGS, has_hold
 from shardwright.members.settings.wanted import Wanted
 from shardwright.model.servers import Servers
 from shardwright.server.temporary_settings import (
+    COPY_ON_REQUEST,
     FENCE,
     FENCE_LAG,
     FENCED,
@@ -32,7 +33,7 @@ def leftovers(servers: Servers, settings: Mapping[str, str], *, sharded: bool) -
             continue
         if row.beside is not None and row.beside not in settings.items():
             continue
-        if row is NO_COPY_DELAY and row.beside in _declared(servers).items():
+        if row is NO_COPY_DELAY and COPY_ON_REQUEST.pair in _declared(servers).items():
             continue  # the user's own value is no mark of a run
         # The guard may prefer a replica that it holds. It restores that itself.
         if row.name in HOLD_SETTINGS and has_hold(settings):
