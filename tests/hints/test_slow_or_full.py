@@ -103,6 +103,7 @@ def lines_with(code, printed):
     return "\n".join(line for line in printed.splitlines() if line.endswith(f"[{code}]"))
 
 
+@long
 def test_a_monitor_that_stops_reading_empties_a_cache(single):
     single.limit("allkeys-lru")
     single.client.set("cached", 1)

@@ -38,6 +38,7 @@ def layout(cluster, seat):
     return {words[0]: (words[3], words[8:]) for words in lines}
 
 
+@pytest.mark.sampled(6)
 @pytest.mark.parametrize("pods", [False, True])
 @pytest.mark.parametrize("shards", [3, 4, 5])
 @pytest.mark.parametrize("numbers", [(0,), (1,), (0, 3)])

@@ -127,6 +127,7 @@ GROWTHS = {
 }
 
 
+@pytest.mark.sampled(4)
 @pytest.mark.parametrize("growth", GROWTHS)
 def test_a_growth_does_what_its_estimate_says(growth):
     old, edit = GROWTHS[growth]

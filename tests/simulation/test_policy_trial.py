@@ -175,6 +175,7 @@ def test_a_pod_that_does_not_start_proves_nothing():
     assert names(deployment) == []
 
 
+@pytest.mark.sampled(5)
 @pytest.mark.parametrize("then", ["deploy", "trust", "remove"])
 @pytest.mark.parametrize("effects", range(1, 6))
 def test_the_next_run_deletes_what_a_killed_trial_has_left(effects, then):

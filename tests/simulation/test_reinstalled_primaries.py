@@ -47,6 +47,7 @@ def recovery(phases):
     return [set(phase.steps) for phase in phases if phase.name != "fail over"]
 
 
+@pytest.mark.sampled(10)
 @each_majority
 @pytest.mark.parametrize("fates", SHARDS, ids=" and ".join)
 def test_the_last_copy_leads_or_is_kept(fates, majority):

@@ -13,6 +13,7 @@ from tests.kit.projects.environments import Environment
 pytestmark = [pytest.mark.engine, pytest.mark.timeout(600)]
 
 
+@pytest.mark.long
 def test_an_open_server_with_a_user_is_taken_over_and_its_data_goes_back(tmp_path: Path) -> None:
     with configured(tmp_path) as servers:
         port = servers.ports[0]

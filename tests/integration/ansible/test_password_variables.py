@@ -30,7 +30,8 @@ def with_default_password(local, programs):
     return project
 
 
-@pytest.mark.parametrize("version", ["oldest", pytest.param("locked", marks=long), pytest.param("newest", marks=long)])
+@long
+@pytest.mark.parametrize("version", ["oldest", "locked", "newest"])
 def test_the_servers_get_the_password_of_their_own_group(local, bin_of, version):
     project = with_default_password(local, bin_of(version))
     assert (done := project.play({"tasks": [role("deploy")]})).code == 0, done

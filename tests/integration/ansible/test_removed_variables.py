@@ -75,6 +75,7 @@ def test_the_same_name_may_be_one_of_the_users_own(local, keywords) -> None:
     assert checked.hosts_with("changed") == ["here"], checked
 
 
+@pytest.mark.long
 @pytest.mark.engine
 def test_a_backup_does_not_lose_its_encryption_and_a_preview_restores_nothing(local) -> None:
     assert (done := local.shardwright("deploy", ".")).code == 0, done

@@ -41,6 +41,7 @@ def options_of(repository, plays, typed=""):
     return (repository.directory / "options").read_text().splitlines()
 
 
+@pytest.mark.long
 def test_a_hint_refuses_if_the_play_has_moved_a_host(repository):
     cases = [
         ({}, PLAIN),

@@ -53,7 +53,8 @@ def on_one_line(done):
     return " ".join((done.out + done.err).split())
 
 
-@pytest.mark.parametrize("version", ["oldest", pytest.param("locked", marks=long), pytest.param("newest", marks=long)])
+@long
+@pytest.mark.parametrize("version", ["oldest", "locked", "newest"])
 def test_stdout_is_the_callbacks_and_stderr_says_what_no_role_does(local, bin_of, version):
     project = Project(local, bin_of(version))
     project.spec |= {"backup": {"to": "/backups", "schedule": "hourly"}, "settings": {"daemonize": "yes"}}

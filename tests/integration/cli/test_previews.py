@@ -18,6 +18,7 @@ def write(local, more):
     local.write(STANDALONE.format(name=local.name, port=local.ports[0]).replace(CLOSED, "") + more)
 
 
+@pytest.mark.long
 def test_an_edit_is_shown_with_the_running_value_in_every_form(tmp_path):
     with claimed(tmp_path) as local:
         write(local, "settings: {maxmemory: 64mb}")

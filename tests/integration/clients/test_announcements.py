@@ -55,6 +55,7 @@ def run_scripts(cluster, sha):
         cluster.evalsha(sha, 1, key)
 
 
+@pytest.mark.long
 def test_a_growth_announces_what_its_clients_then_lose(tmp_path):
     with claimed(tmp_path) as local, ExitStack() as stack:
         local.ports = local.ports[:3]

@@ -87,6 +87,7 @@ def test_slots_that_two_isolated_nodes_claim_are_not_assigned(tmp_path: Path) ->
         assert [made[n].get(key) for n in (0, 1)] == ["of 0", "of 1"]
 
 
+@pytest.mark.long
 def test_a_server_that_came_back_without_its_list_of_nodes_is_no_member_and_loses_nothing(tmp_path: Path) -> None:
     """As with a start past the guard: a stranger that claims the slots of its keys, beside the list of the others."""
     with lab(tmp_path, settings={"cluster-node-timeout": "1000"}) as made:
@@ -154,6 +155,7 @@ def test_hosts_that_were_regrouped_in_the_file_stay_as_the_cluster_has_them(tmp_
         assert_kept(made, pairs)
 
 
+@pytest.mark.long
 def test_a_node_that_lost_sight_of_its_living_cluster_is_not_taken(tmp_path: Path) -> None:
     """One node alone can't know whether the others are dead or only out of its reach."""
     with lab(tmp_path, spare=3, settings={"cluster-node-timeout": "1000"}) as made:
@@ -228,6 +230,7 @@ def test_primaries_of_one_epoch_are_told_apart_in_the_end(tmp_path: Path) -> Non
         assert len(set(epochs)) == 3
 
 
+@pytest.mark.long
 @pytest.mark.usefixtures("short_ban")
 def test_a_dead_member_elsewhere_is_forgotten_and_keeps_nobody_from_healing(tmp_path: Path) -> None:
     """A host was replaced by another one, and nobody told the servers to forget it."""

@@ -42,6 +42,7 @@ EXPECTED = [(n, "master", None, frozenset(WHOLE[n])) for n in range(3)] + [
 ]
 
 
+@pytest.mark.sampled(8)
 @pytest.mark.parametrize(("fatal", "fate"), [*zip(range(1, MOST + 1), cycle(Fate), strict=False)])
 def test_a_killed_run_is_finished_by_the_next_one(tmp_path: Path, fatal: int, fate: Fate) -> None:
     with lab(tmp_path) as made:

@@ -52,6 +52,7 @@ def test_nodes_that_want_a_password_where_none_is_given_are_named(tmp_path: Path
         assert "password" in error.hint
 
 
+@pytest.mark.long
 def test_a_replica_with_another_password_for_its_primary_is_named(tmp_path: Path) -> None:
     with lab(tmp_path, password="right") as made:
         made[4].config_set("masterauth", "another-word")

@@ -33,6 +33,7 @@ def hang(local, monkeypatch, program, arguments):
     monkeypatch.setenv("PATH", f"{wrapper.parent}:{os.environ['PATH']}")
 
 
+@pytest.mark.long
 def test_a_removal_deletes_nothing_until_it_has_seen_that_no_server_runs(local, monkeypatch):
     remove = ("remove", ".", "--delete-data", local.name)
     (files,) = local.base.rglob("appendonlydir")

@@ -35,6 +35,7 @@ def without_shard_ids(said: str) -> str:
     return re.sub(rf"(?m)^shardwright-guard: {ALIGNED} in .*\n", "", said)
 
 
+@pytest.mark.sampled(1)
 @each_engine
 def test_a_killed_primary_comes_back_as_replica_of_its_replica(tmp_path: Path, binary: Path) -> None:
     """With snapshots only, as long as nobody has missed it: its own disk has none of the keys."""
@@ -60,6 +61,7 @@ def test_a_killed_primary_comes_back_as_replica_of_its_replica(tmp_path: Path, b
         assert made.lost() == 0
 
 
+@pytest.mark.sampled(1)
 @releases("valkey-9.1", "redis-7.0")
 def test_what_a_slow_disk_held_back_is_not_lost(tmp_path: Path, binary: Path) -> None:
     """AOF everysec: while an fsync is slow, a server keeps its writes in memory for up to 2 s, and confirms them."""
@@ -83,6 +85,7 @@ def test_what_a_slow_disk_held_back_is_not_lost(tmp_path: Path, binary: Path) ->
         assert made.lost() == 0
 
 
+@pytest.mark.sampled(1)
 @releases("redis-7.0", long=("valkey-8.1", "redis-8.8"))  # they differ in what they know of open slots
 @pytest.mark.parametrize("killed", [0, 1], ids=["source", "target"])
 def test_a_crash_at_one_end_of_a_half_moved_slot_loses_no_key(tmp_path: Path, binary: Path, killed: int) -> None:
@@ -203,6 +206,7 @@ def test_a_kill_for_lack_of_memory_and_a_majority_that_is_gone(tmp_path: Path) -
         assert [made.role(n) for n in (3, 1, 5)] == ["master"] * 3
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize("kept", [SNAPSHOTS, EVERYSEC], ids=["snapshots", "everysec"])
 def test_a_replica_that_was_behind_is_not_preferred_to_the_disk(tmp_path: Path, kept: Persistence) -> None:
     with cluster(tmp_path / "host", bundled_binary(), kept) as made:

@@ -159,6 +159,7 @@ def test_a_copy_is_not_used_unconfirmed_while_slots_move_nor_from_an_earlier_sta
         assert "restored from its synced copy" in made.start(0)
 
 
+@pytest.mark.long
 def test_a_copy_that_nobody_has_kept_current_is_used_only_as_the_others_correct_it(tmp_path: Path) -> None:
     with on_xfs(tmp_path, bundled_binary()) as (made, disk):
         await_copies(made)
@@ -181,6 +182,7 @@ def test_a_copy_that_nobody_has_kept_current_is_used_only_as_the_others_correct_
         assert made.lost(later) == 0
 
 
+@pytest.mark.long
 def test_a_primary_with_an_empty_base_waits_for_its_replica_and_follows_it(tmp_path: Path) -> None:
     with cluster(tmp_path / "host", bundled_binary(), EVERYSEC) as made:
         write_to_disks(made)

@@ -37,6 +37,7 @@ def rewrite(made: Cluster, number: int) -> None:
     await_links(made.data(number))
 
 
+@pytest.mark.long
 def test_each_acknowledged_write_is_in_the_files_aside(tmp_path: Path) -> None:
     """The file is rewritten during the cut, and the full copy follows the last write at once."""
     with cluster(tmp_path / "host", bundled_binary(), EVERYSEC) as made:

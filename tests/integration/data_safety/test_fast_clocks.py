@@ -88,6 +88,7 @@ def test_a_deploy_asks_before_it_hands_a_shard_to_a_fast_clock(site):
     assert live_keys(site) == len(KEYS)
 
 
+@long
 def test_a_rebuild_of_a_single_server_asks_before_its_clock_drops_the_keys(site, monkeypatch):
     site.describe(1, SINGLE)
     (port,) = site.ports

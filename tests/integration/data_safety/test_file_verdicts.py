@@ -117,6 +117,7 @@ def contents(data: Path, pattern: str = "appendonlydir/*") -> bytes:
     return b"".join(file.read_bytes() for file in sorted(data.glob(pattern)))
 
 
+@pytest.mark.sampled(1)
 @each_release
 def test_a_torn_end_is_no_damage_and_its_repair_keeps_every_byte(tmp_path: Path, binary: Path) -> None:
     original = written(binary, tmp_path / "original")
@@ -130,6 +131,7 @@ def test_a_torn_end_is_no_damage_and_its_repair_keeps_every_byte(tmp_path: Path,
         assert part(data, "incr").stat().st_mtime_ns == time, name
 
 
+@pytest.mark.sampled(1)
 @each_release
 @pytest.mark.parametrize("preamble", [pytest.param("yes", marks=pytest.mark.long), "no"])
 def test_other_files_are_damaged_exactly_if_the_server_rejects_them(tmp_path, binary, preamble) -> None:

@@ -66,6 +66,7 @@ def cluster_verdict(made, probes, lost, survivor):
     return judge_loss(lost.name, [survivor.name], recoveries, probes.link_age)
 
 
+@pytest.mark.long
 @releases("valkey-9.1", long=("redis-7.0",))
 def test_a_member_that_never_met_a_dead_replica_raises_no_doubt(tmp_path, binary):
     with loopback_pods(tmp_path, binary) as made:

@@ -49,6 +49,7 @@ def is_released(made: Cluster, number: int) -> bool:
     return [settings[name] for name in names] == ["0", "no", "yes"] and users_of(made, number) == ["default"]
 
 
+@pytest.mark.sampled(1)
 @release_cases(
     "kept",
     ("valkey-9.1", EVERYSEC),
@@ -68,6 +69,7 @@ def test_after_all_were_killed_a_primary_without_files_follows_its_replica(tmp_p
         assert keys_of(made, 0) == KEYS
 
 
+@pytest.mark.sampled(1)
 @both_engines
 def test_an_empty_primary_waits_for_a_replica_that_still_loads_its_data(tmp_path: Path, binary: Path) -> None:
     with cluster(tmp_path / "host", binary, EVERYSEC, ("key-load-delay", "1000")) as made:
@@ -82,6 +84,7 @@ def test_an_empty_primary_waits_for_a_replica_that_still_loads_its_data(tmp_path
         assert (made.role(0), made.role(3)) == ("slave", "master")
 
 
+@pytest.mark.long
 @oldest_redis
 def test_an_empty_primary_waits_for_a_stopped_replica_and_consent_spares_one_that_runs(tmp_path, binary) -> None:
     with cluster(tmp_path / "host", binary, EVERYSEC) as made:
@@ -273,6 +276,7 @@ def lose_data_and_role(made: Cluster) -> None:
     (made.data(3) / "nodes.conf").write_text(earlier)
 
 
+@pytest.mark.long
 @releases("valkey-9.1", long=("redis-7.0",))
 def test_an_empty_primary_that_takes_itself_for_a_replica_asks_its_shard(tmp_path: Path, binary: Path) -> None:
     with cluster(tmp_path / "host", binary, EVERYSEC) as made:

@@ -136,6 +136,7 @@ class TestSentinels:
         assert (made.primary(), self.copies(made)) == (whole, [True] * 3)
         wait_for(lambda: all(at(port).acl_users() == ["copy", "default"] for port in made.ports), "no user is left")
 
+    @pytest.mark.long
     def test_empty_replicas_are_not_elected_while_the_last_copy_is_down(self, made: Deployment) -> None:
         primary, replicas = made.primary(), made.replicas()
         sentinel = at(made.ports[0] + 20_000)

@@ -49,6 +49,7 @@ def test_a_consent_for_a_running_server_is_not_kept_for_its_next_crash(tmp_path,
         assert "nothing to allow" in reply.stderr
 
 
+@pytest.mark.long
 @each_engine
 def test_a_used_consent_does_not_return_with_an_older_directory(tmp_path, binary):
     with cluster(tmp_path / "host", binary, EVERYSEC, NO_FAILOVER) as made:
@@ -67,6 +68,7 @@ def test_a_used_consent_does_not_return_with_an_older_directory(tmp_path, binary
         assert_replica_has_taken_over(made)
 
 
+@pytest.mark.long
 def test_an_unused_consent_expires_and_can_be_given_again(tmp_path):
     with cluster(tmp_path / "host", bundled_binary(), SNAPSHOTS, NO_FAILOVER) as made:
         os.kill(made.pid(3), signal.SIGSTOP)

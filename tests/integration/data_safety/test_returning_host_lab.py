@@ -30,7 +30,8 @@ def test_it_does_no_harm_and_one_deploy_catches_it_up(lab, tmp_path, history):
     play(lab, tmp_path, history)
 
 
-@pytest.mark.parametrize(("mode", "replicas"), [("cluster", 1), pytest.param("sentinel", 2, marks=pytest.mark.long)])
+@pytest.mark.long
+@pytest.mark.parametrize(("mode", "replicas"), [("cluster", 1), ("sentinel", 2)])
 def test_a_password_leaks_while_a_host_is_down_for_days(lab, tmp_path, mode, replicas):
     deployment = Deployment(lab, tmp_path, mode, replicas=replicas)
     absence = Absence(deployment)

@@ -185,7 +185,8 @@ def test_equal_bases_need_no_choice_if_the_primary_is_lost(watched):
     assert_all_have(watched, OLD)
 
 
-@pytest.mark.parametrize("primary_files", [pytest.param("kept", marks=LONG), "lost"])
+@pytest.mark.long
+@pytest.mark.parametrize("primary_files", ["kept", "lost"])
 def test_a_library_without_keys_stays(watched, primary_files):
     deploy(watched)
     primary = watched.primary()

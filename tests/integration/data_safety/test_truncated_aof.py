@@ -15,6 +15,7 @@ CUT = 11
 """Bytes, fewer than any command has."""
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize("role", ["slave", "master"])
 def test_the_last_command_is_dropped_and_nothing_else(tmp_path: Path, role: str) -> None:
     with formed(tmp_path, 6, settings={"appendonly": "yes"}) as made:

@@ -12,10 +12,6 @@ pytestmark = [pytest.mark.lab, pytest.mark.timeout(1500)]
 MODES = ("cluster", "sentinel")
 
 
-def long(*values):
-    return pytest.param(*values, marks=pytest.mark.long)
-
-
 def switch(sites, zone):
     copies = sites.full_copies()
     sites.primary_zone = zone
@@ -48,15 +44,16 @@ def test_switch_and_back_then_lose_the_link_and_come_back(lab, tmp_path, mode):
 
 
 # Each mode meets each engine, and a far site that runs or boots. In the test above, that site fails over.
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("layout", "far_site"),
     [
         (Layout(), "runs"),
-        long(Layout(engine="redis-7.0", zones="aaccbb"), "fails-over"),
-        long(Layout(engine="valkey-8.0", primary_zone="a"), "boots-early"),
-        long(Layout("sentinel", "aab", "a"), "boots-early"),
-        long(Layout("sentinel", "aab", "b", engine="redis-7.0"), "runs"),
-        long(Layout("sentinel", "aabb", "a", engine="valkey-8.0"), "boots-late"),
+        (Layout(engine="redis-7.0", zones="aaccbb"), "fails-over"),
+        (Layout(engine="valkey-8.0", primary_zone="a"), "boots-early"),
+        (Layout("sentinel", "aab", "a"), "boots-early"),
+        (Layout("sentinel", "aab", "b", engine="redis-7.0"), "runs"),
+        (Layout("sentinel", "aabb", "a", engine="valkey-8.0"), "boots-late"),
     ],
     ids=str,
 )

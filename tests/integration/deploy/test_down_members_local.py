@@ -38,6 +38,7 @@ def end_replica(deployment):
     return [other + offset for other in deployment.ports if other != port for offset in (0, 20_000)]
 
 
+@pytest.mark.long
 def test_a_password_is_retired_on_the_living_servers_and_sentinels(deployment):
     living = end_replica(deployment)
     deployment.write(deployment.spec().replace("password: ", "password: {env: NEXT_PASSWORD}, retired: "))

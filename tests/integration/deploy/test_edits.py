@@ -67,6 +67,7 @@ def test_stopped_sentinels_become_a_cluster_by_a_backup(edited):
     assert edited.edit(cluster) == {"layout-changed"}
 
 
+@pytest.mark.long
 def test_the_revert_of_a_growth_is_refused_first_with_the_way_to_shrink(edited):
     rotation = {"security.password": env("B"), "security.previous": env("A")}
     grown = document(THREE_SHARDS, rotation, {"hosts.0.instances": 4, "shards": 4})
@@ -79,6 +80,7 @@ def test_the_revert_of_a_growth_is_refused_first_with_the_way_to_shrink(edited):
     assert edited.edit(document(THREE_SHARDS, back)) == set()
 
 
+@pytest.mark.long
 def test_a_growth_asks_for_its_consents_before_it_installs_a_server(edited):
     edited.begin(THREE_SHARDS)
     grown = document(THREE_SHARDS, {"hosts.0.instances": 7, "shards": 7, "settings.tcp-backlog": 100})
@@ -106,6 +108,7 @@ def test_a_growth_needs_only_the_consents_that_it_asks_for_first(edited, good, g
     assert edited.edit(document(good, growth)) == ({"hazard-not-allowed", hazard} if hazard else set())
 
 
+@pytest.mark.long
 def test_the_disk_of_a_namesake_is_neither_started_nor_deleted(edited):
     edited.begin(THREE_SHARDS)
     edited.stop()

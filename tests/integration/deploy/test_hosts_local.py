@@ -191,15 +191,8 @@ def reads(server: redis.Redis, key: str) -> object:
         return None
 
 
-@pytest.mark.parametrize(
-    "moment",
-    [
-        pytest.param("install the bundle ", marks=pytest.mark.long),
-        pytest.param("here: write ", marks=pytest.mark.long),
-        "start here:",
-        pytest.param(" s] prepare ", marks=pytest.mark.long),
-    ],
-)
+@pytest.mark.long
+@pytest.mark.parametrize("moment", ["install the bundle ", "here: write ", "start here:", " s] prepare "])
 def test_killed_at_any_stage_and_run_again(local: Local, moment: str) -> None:
     """The lock of the killed run is free at once."""
     process = local.start()
@@ -246,6 +239,7 @@ def test_deploys_and_applies_exclude_one_another(local: Local) -> None:
     assert local.run().proved
 
 
+@pytest.mark.long
 def test_a_deploy_that_has_lost_its_lock_starts_no_server(local: Local) -> None:
     deploy = local.start()
     read_until(deploy, "install the bundle ")

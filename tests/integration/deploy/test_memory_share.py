@@ -123,7 +123,8 @@ def test_a_share_below_the_data_needs_consent(local: Local) -> None:
     assert limit(local, port) == pytest.approx(before / 10, abs=1 << 20)
 
 
-@pytest.mark.parametrize("aof", ["true", pytest.param("false", marks=pytest.mark.long)])
+@pytest.mark.long
+@pytest.mark.parametrize("aof", ["true", "false"])
 def test_evicted_keys_leave_the_files_so_that_a_smaller_host_can_load_them(local: Local, aof: str) -> None:
     cache = ("mode: standalone", f'persistence: {{aof: {aof}, save: ["3600 1"]}}')
     settings = "settings: {maxmemory: %s, maxmemory-policy: allkeys-lru, maxmemory-eviction-tenacity: 0}"

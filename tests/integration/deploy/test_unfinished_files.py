@@ -92,7 +92,8 @@ def all_connections(port):
         server.config_set("maxclients", CACHE["settings.maxclients"])
 
 
-@pytest.mark.parametrize("base", [ALONE, pytest.param(THREE_SHARDS, marks=pytest.mark.long)], ids=["alone", "cluster"])
+@pytest.mark.long
+@pytest.mark.parametrize("base", [ALONE, THREE_SHARDS], ids=["alone", "cluster"])
 def test_a_server_at_maxclients_gets_more_clients_but_no_lower_maxmemory(edited, base):
     edited.begin(document(base, CACHE))
     port = edited.first_port
@@ -288,9 +289,10 @@ def deploy_until_one_server_switches(edited, fields):
         assert "the test ends the run here" in edited.types(DEPLOY)[1]
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("before", "after", "value"),
-    [(THREE_SHARDS, BOTH_PORTS, "yes"), pytest.param(BOTH_PORTS, THREE_SHARDS, "no", marks=pytest.mark.long)],
+    [(THREE_SHARDS, BOTH_PORTS, "yes"), (BOTH_PORTS, THREE_SHARDS, "no")],
     ids=["on", "off"],
 )
 def test_the_hosts_finish_a_switch_of_the_bus(edited, before, after, value):
@@ -328,7 +330,8 @@ def test_a_run_that_is_killed_while_servers_close_their_links_leaves_them_open(e
         wait_for(lambda: limit() == "0", "the host has restored the limit", 120)
 
 
-@pytest.mark.parametrize("is_noted", [True, pytest.param(False, marks=pytest.mark.long)], ids=["noted", "unknown"])
+@pytest.mark.long
+@pytest.mark.parametrize("is_noted", [True, False], ids=["noted", "unknown"])
 def test_a_lower_maxmemory_after_a_removal_needs_its_consent(edited, is_noted):
     edited.begin(document(ALONE, CACHE))
     keys = fill(edited.first_port)
@@ -429,6 +432,7 @@ def test_a_cluster_whose_guards_may_not_change_settings_forms_with_elections(edi
     edited.deploy(fields)
 
 
+@pytest.mark.long
 def test_a_new_replica_that_takes_over_before_its_release_gives_a_full_copy(edited):
     edited.begin(THREE_SHARDS)
     deploy_until_phase(edited, HERE, "release new replicas")

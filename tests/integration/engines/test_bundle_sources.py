@@ -103,6 +103,7 @@ def test_a_wrong_option_is_explained(debian, site, tmp_path, option, words):
     assert (result.exit_code, words in result.output) == (5, True), result.output
 
 
+@pytest.mark.long
 def test_only_the_demo_and_the_tests_replace_locked_packages_that_are_gone(debian, tmp_path, monkeypatch):
     build_engine = runpy.run_path(str(ROOT / "hatch_build.py"))["build_engine"]
     build_engine.__globals__["KEYRING"] = debian.keyring

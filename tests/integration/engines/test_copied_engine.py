@@ -48,6 +48,7 @@ def test_the_copy_checks_and_loads_a_snapshot_with_keys_of_a_module(binary: Path
     assert {Path(word).is_relative_to(copy) for word in maps.split() if ".so" in word} == {True}
 
 
+@pytest.mark.long
 def test_a_program_for_musl_gets_its_loader(tmp_path: Path) -> None:
     compiler = shutil.which("musl-gcc") or pytest.skip("there is no musl-gcc: install musl-tools")
     source = "#include <stdio.h>\nint main(int count, char **words) { return puts(words[0]) < 0; }"

@@ -45,6 +45,7 @@ def is_put_off(cluster: Cluster, why: str, *options: str) -> None:
     assert cluster.shell("ls -l --full-time /usr/bin/*-server") == packages
 
 
+@pytest.mark.long
 def test_a_security_update_of_apt_arrives_although_the_lists_are_old(lab: Lab, tmp_path: Path, signer: Signer) -> None:
     old, update, fix = "5:7.0.15-1ubuntu1", "5:7.0.15-1ubuntu2", "5:7.0.15-1ubuntu2.1"
     site = tmp_path / "site"

@@ -15,6 +15,7 @@ def old_valkey(request, tmp_path):
     return release_or_skip("valkey", "7.2") if request.param == "real" else valkey_without_zones(tmp_path / "engine")
 
 
+@pytest.mark.long
 def test_a_deploy_repairs_the_file_and_the_zone_comes_with_an_upgrade(tmp_path, old_valkey):
     with claimed(tmp_path / "cache") as local:
         port = local.ports[0]

@@ -133,6 +133,7 @@ def test_keys_that_a_cluster_refuses_to_read_are_not_called_lost(tmp_path: Path)
         assert (again.code, "drill-nothing-lost" in again.out) == (0, True), again
 
 
+@pytest.mark.long
 def test_a_host_repairs_itself_if_the_drill_is_killed(local: Local, tmp_path: Path) -> None:
     port = local.ports[2]
     names = {"base": local.base, "name": local.name, "port": port}

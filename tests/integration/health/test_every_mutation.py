@@ -253,6 +253,7 @@ class Broken:
             time.sleep(0.1)
 
 
+@pytest.mark.sampled(40)
 @pytest.mark.parametrize("mutation", MUTATIONS, ids=lambda m: m.name)
 def test_no_mutation_is_green(whole: Broken, mutation: Mutation) -> None:
     whole.await_clean()

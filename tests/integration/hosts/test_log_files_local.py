@@ -11,6 +11,7 @@ from tests.kit.projects.local_cluster import STANDALONE, claimed
 pytestmark = pytest.mark.engine
 
 
+@pytest.mark.long
 def test_logs_and_errors_find_the_lines_of_a_logfile(tmp_path: Path) -> None:
     with claimed(tmp_path) as site:
         port = site.ports[0]

@@ -451,6 +451,7 @@ def test_the_copy_of_a_list_of_nodes_is_never_worse_than_the_one_before(ready: S
     assert sorted(p.name for p in copy.parent.glob("22000*")) == ["22000.conf", "22000.expected", "22000.nodes.conf"]
 
 
+@pytest.mark.sampled(5)
 @pytest.mark.parametrize("case", DAMAGED)
 def test_a_damaged_list_of_nodes_is_refused_and_put_back(ready: Site, case: str) -> None:
     live, copy = lists_of(ready)

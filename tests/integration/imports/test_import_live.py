@@ -206,6 +206,7 @@ def test_a_large_key_and_many_small_ones_that_keep_changing_arrive(source, into)
     assert found == contents([source])
 
 
+@long
 def test_a_killed_import_continues_and_a_flush_stops_it(source, into) -> None:
     url, other = url_of(source), raw("127.0.0.1", port_of(source), database=5)
     follower = into.imports(url)
@@ -241,6 +242,7 @@ def test_a_command_on_a_whole_database_stops_the_import_and_a_consent_goes_on(so
     assert contents(into.primaries(1)) == contents([raw("127.0.0.1", port_of(source), database=1)])
 
 
+@long
 def test_sentinels_fail_over_during_the_import(tmp_path, into) -> None:
     with block(3) as ports, ExitStack() as running:
         plain = {"cluster-enabled": "no", **AT_ONCE}
@@ -519,12 +521,13 @@ def test_a_source_without_config_is_not_cut_over(tmp_path, into) -> None:
         assert contents(into.primaries()) == contents([source])
 
 
+@long
 @pytest.mark.parametrize(
     ("comparison", "options"),
     [
-        pytest.param("imports.control.live_copy.LiveCopy.compare_all", CUT_OVER, marks=long),
+        ("imports.control.live_copy.LiveCopy.compare_all", CUT_OVER),
         ("imports.control.fence.Fence.require_set", CUT_OVER),
-        pytest.param("app.imports.scan._ScanImport._differing_keys", ("--writers-stopped",), marks=long),
+        ("app.imports.scan._ScanImport._differing_keys", ("--writers-stopped",)),
     ],
     ids=["before the fence", "under the fence", "by scan"],
 )
@@ -590,6 +593,7 @@ def test_after_its_proof_status_only_offers_to_end_a_killed_cut_over(source, int
     assert into.primaries()[0].execute_command("GET", "key:1") == b"newer"
 
 
+@long
 def test_a_cut_over_that_lifts_its_fence_takes_its_proof_back(source, into, monkeypatch) -> None:
     set_mark = Target.mark
 

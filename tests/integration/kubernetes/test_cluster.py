@@ -191,6 +191,7 @@ def test_rendered_manifests_are_accepted_by_the_api_server(pods: Pods) -> None:
     assert told.count("(server dry run)") == len(told.splitlines()) > 10, told
 
 
+@pytest.mark.long
 def test_what_kubectl_changed_is_found_and_taken_back_only_with_consent(pods: Pods) -> None:
     pods.kubectl("scale", "statefulset", "cache-shard-1", "--replicas=3")
     code, said = pods.run("drift")
@@ -484,6 +485,7 @@ def served(pods: Pods, ca: Authority) -> set[str]:
     return {served_certificate(6379, ca.cert, at, f"{name}.{pods.space}.svc") for name, at in names.items()}
 
 
+@pytest.mark.long
 def test_each_pod_gets_its_own_directory_of_an_nfs_server(environment: Pods, kubernetes: KubernetesCluster) -> None:
     """No server is there, so the kubelet's words must reach the user."""
     environment.write(

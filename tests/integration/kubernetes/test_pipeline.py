@@ -86,6 +86,7 @@ def contents(pods):
     return pods.kubectl("get", "configmaps,secrets,statefulsets", "--selector=shardwright/cluster", output)
 
 
+@pytest.mark.long
 def test_neither_a_label_nor_a_mistyped_image_stops_the_only_server(pods):
     pods.write(STANDALONE)
     run(pods, "deploy")

@@ -35,6 +35,7 @@ def names(pods: Pods, kinds: str = "pods,statefulsets,networkpolicies,persistent
     return pods.kubectl("get", kinds, "--output=name").split()
 
 
+@pytest.mark.long
 def test_a_new_cluster_starts_only_once_the_network_enforces_policies(pods):
     """The namespace is restricted, denies all connections, and has room for only the three servers."""
     pods.lab.kubectl("apply", "--filename=-", stdin=json.dumps(default_deny(pods.space)))

@@ -145,6 +145,7 @@ def test_the_fence_stands_if_a_lab_never_gets_its_down(machine, up, bridge):
     assert machine.packets_sent() == 0
 
 
+@pytest.mark.long
 def test_two_runs_of_one_file_get_two_labs_and_a_third_removes_that_of_a_killed_run(machine):
     killed = machine.python(OWN_LAB)
     first_bridge = killed.stdout.readline().strip()

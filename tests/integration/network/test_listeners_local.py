@@ -34,6 +34,7 @@ def listens(port):
         return probe.connect_ex(("127.0.0.2", port)) == 0
 
 
+@pytest.mark.long
 def test_a_server_with_an_address_and_a_socket_loses_them_and_keeps_its_keys(local, sockets):
     port = local.ports[0]
     write(local, "mode: standalone", f"settings: {{bind: 127.0.0.2, unixsocket: '{sockets}/{{port}}.sock'}}")

@@ -131,6 +131,7 @@ def test_an_input_stays_text(runner, tmp_path):
     assert not (tmp_path / "ran").exists()
 
 
+@pytest.mark.long
 @pytest.mark.engine
 @one_system_unless_long
 def test_a_cancelled_deploy_stops_and_keeps_its_report_and_the_next_one_finishes(runner, ports):
@@ -152,6 +153,7 @@ def test_a_cancelled_deploy_stops_and_keeps_its_report_and_the_next_one_finishes
     assert cluster(ports).mget_nonatomic([*KEYS]) == [*KEYS.values()]
 
 
+@pytest.mark.long
 @pytest.mark.engine
 @pytest.mark.parametrize("system", [GitHub])
 def test_the_preview_of_a_pull_request_says_that_a_deploy_is_running(runner, tmp_path):

@@ -185,6 +185,7 @@ def test_a_prompt_without_a_terminal_names_the_flag(bare):
     assert not (bare.directory / "pyinfra-debug.log").exists()
 
 
+@pytest.mark.long
 def test_calls_work_wherever_operations_do(running):
     write(running, "included.py", 'cluster("cluster.yml", name="Included")\n')
     script = """
@@ -210,6 +211,7 @@ server.shell("echo {} >own-data".format(host.data.servers))
     assert (running.directory / "own-data").read_text() == "2\n"
 
 
+@pytest.mark.long
 def test_the_prompt_shows_the_plan_and_the_result_drives_later_operations(running):
     script = """
 cache = cluster("cluster.yml")
@@ -357,6 +359,7 @@ def test_under_a_pyinfra_that_we_do_not_understand_nothing_changes(bare, change,
     assert (result.code, answering(bare)) == (1, [])
 
 
+@pytest.mark.long
 def test_an_option_of_a_newer_pyinfra_does_not_stop_the_users_other_jobs(bare):
     (bare.directory / "newer.py").write_text(
         "import sys\nsys.argv.append('--new')\nexec(open('inventory.py').read())\n"
@@ -376,6 +379,7 @@ cli.callback(**arguments)
 """
 
 
+@pytest.mark.long
 def test_pyinfra_without_a_context_of_click_previews_refuses_and_proves(running):
     def run(*words):
         return command(running, sys.executable, "-c", WITHOUT_CLICK, OWN, *words)

@@ -73,7 +73,8 @@ def assert_has(local, keys):
         assert cluster.mget_nonatomic([*keys]) == [*keys.values()]
 
 
-@pytest.mark.parametrize("new_files", [0, *(pytest.param(n, marks=pytest.mark.long) for n in (2, 6))])
+@pytest.mark.long
+@pytest.mark.parametrize("new_files", [0, 2, 6])
 def test_a_kill_while_clients_are_let_in_keeps_their_writes(lost, new_files):
     kill_rebuild(lost, "ACL SETUSER", 6)
     if new_files:

@@ -62,6 +62,7 @@ def answers(port: int, ca: Path) -> bool:
         return client.ping()
 
 
+@pytest.mark.long
 def test_a_ci_job_leaves_the_certificates_alone_and_the_operator_changes_the_ca(local: Local) -> None:
     tls, port = local.directory / "tls", local.ports[0]
     local.write(standalone(local))
@@ -133,6 +134,7 @@ def second_deployment(local: Local) -> str:
     return standalone(local, "127.0.0.2", local.ports[1]).replace("./base", "./base/production")
 
 
+@pytest.mark.long
 def test_a_second_deployment_asks_before_it_shares_the_ca(local: Local) -> None:
     tls = local.directory / "tls"
     local.write(standalone(local))

@@ -61,13 +61,14 @@ def assert_denied(ports, password, *command):
             client.execute_command(*command)
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("mode", "password"),
     [
         ("standalone", None),
-        pytest.param("cluster", None, marks=LONG),
-        pytest.param("sentinel", None, marks=LONG),
-        pytest.param("sentinel", CANARY, marks=LONG, id="sentinel-password"),
+        ("cluster", None),
+        ("sentinel", None),
+        pytest.param("sentinel", CANARY, id="sentinel-password"),
     ],
 )
 def test_commands_are_disabled_survive_a_crash_and_come_back(local, mode, password):

@@ -51,6 +51,7 @@ def is_closed(address, port):
         return connection.connect_ex((address, port)) != 0
 
 
+@long
 @pytest.mark.parametrize(
     "base",
     [

@@ -139,13 +139,14 @@ def reading(members):
                 session.connection.disconnect()
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("mode", "verb"),
     [
         ("sentinel", "deploy"),
-        pytest.param("sentinel", "apply", marks=LONG),
-        pytest.param("open Sentinels", "deploy", marks=LONG),
-        pytest.param("cluster", "deploy", marks=LONG),
+        ("sentinel", "apply"),
+        ("open Sentinels", "deploy"),
+        ("cluster", "deploy"),
     ],
 )
 def test_no_session_with_the_leaked_password_reads_the_new_one(tmp_path, mode, verb):

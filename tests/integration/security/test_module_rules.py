@@ -63,6 +63,7 @@ def users_in_files(local):
     return [line for file in files for line in file.read_text().splitlines() if line.startswith("user shop ")]
 
 
+@pytest.mark.long
 def test_readonly_reads_vector_sets_and_app_drops_no_index(local):
     module = f"{{name: search, path: {build_search(local.directory / 'search.so', 21_000)}}}"
     write(local, "role: readonly", server=of_conda("redis", "8.8"), modules=module)
@@ -140,6 +141,7 @@ def test_a_rule_for_a_new_module_comes_and_goes_with_it(local):
     assert as_shop(local, "SET", "key", "value")
 
 
+@pytest.mark.long
 def test_a_command_that_a_script_was_refused_is_named_and_the_hint_allows_it(local):
     script = ("EVAL", "return redis.call('keys', 'acks*')", 0)
     write(local, "role: app")
@@ -178,6 +180,7 @@ def test_the_roles_with_debians_redisearch(local, series):
     assert as_shop(local, "FT.DROP", "books")
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize(("series", "reads_vectors"), [("7.0", False), ("8.8", True)])
 def test_either_image_starts_with_the_users_that_all_pods_share(tmp_path, series, reads_vectors):
     users = """\

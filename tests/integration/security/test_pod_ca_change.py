@@ -165,6 +165,7 @@ def bench(tmp_path, monkeypatch):
         yield made
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize("auth", ["yes", "optional", "no"])
 def test_a_pod_stays_ready_names_the_ca_and_reaches_its_peers(bench, auth):
     pod = bench.start("pod", auth)
@@ -192,6 +193,7 @@ def test_members_accept_each_other_after_each_step(bench):
     assert bench.deploy(bench.new) is None
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize("goal", ["new", "old"])
 @pytest.mark.parametrize("steps", [3, *(pytest.param(n, marks=pytest.mark.long) for n in (1, 2, 4, 5, 6, 7))])
 def test_a_killed_change_is_finished_or_undone(bench, steps, goal):
@@ -209,6 +211,7 @@ def test_a_killed_change_is_finished_or_undone(bench, steps, goal):
     bench.assert_only(getattr(bench, goal))
 
 
+@pytest.mark.long
 def test_a_pod_of_an_earlier_version_has_kept_nothing_and_changes_all_the_same(bench):
     bench.start("pod", "optional")
     bench.deploy(bench.new)

@@ -128,6 +128,7 @@ def test_sidecars_work_may_only_watch_and_outlast_a_new_password(local):
     run(local, spec.replace(PASSWORD, "password: {env: NEXT_PASSWORD}"), "drift")
 
 
+@pytest.mark.long
 def test_the_password_outlasts_a_reverted_change_of_the_password(local):
     spec, ports = sentinels(local), local.ports[:3]
     spec = spec.replace(f"exporter: {{port_offset: {EXPORTERS}}}\n", "")

@@ -185,6 +185,7 @@ class TestSentinelsWithoutAPassword:
         for sentinel in sentinels:
             assert {one["port"] - 20_000 for one in sentinel.sentinel_sentinels("cache")} < {*own.ports[:3]}
 
+    @long
     def test_they_take_a_single_server_at_their_primarys_address_for_down(self, own, tmp_path):
         own.command("deploy")
         own.lose(0)

@@ -154,6 +154,7 @@ def kill_and_judge(directory, binary, fault, more=""):
     return fault.has_come
 
 
+@pytest.mark.long
 @releases("valkey-9.1", long=("redis-7.0", "valkey-8.1", "redis-8.8"))
 def test_the_sentinels_finish_the_failover_of_a_killed_run(tmp_path, binary):
     assert kill_and_judge(tmp_path, binary, Fault(after("FAILOVER")))

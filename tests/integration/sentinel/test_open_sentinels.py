@@ -75,6 +75,7 @@ def require_only_lookups(made: Deployment) -> None:
                 anonymous(port).execute_command(*command.split())
 
 
+@pytest.mark.long
 def test_clients_only_look_up_until_the_sentinels_are_closed(made: Deployment) -> None:
     made.write(opened(made.spec(down_after=30)))
     proves(made, "deploy")

@@ -36,6 +36,7 @@ def test_all_new_primaries_are_as_far_ahead_as_the_run_says(tmp_path, binary):
             assert saved_epoch(made.servers[n]) - before >= lead
 
 
+@pytest.mark.long
 def test_a_promotion_needs_no_votes_of_primaries_that_only_seemed_alive(tmp_path):
     """A node calls its link to a silent peer connected, until the node timeout has passed."""
     with lab(tmp_path) as made:

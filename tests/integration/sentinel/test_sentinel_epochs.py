@@ -86,6 +86,7 @@ def refusing_saves(machine, server):
     kept.rename(file)
 
 
+@pytest.mark.long
 @newest_valkey
 def test_the_kept_primary_wins_after_earlier_promotions_and_a_restart_of_its_sentinel(machine):
     near = machine.primary()

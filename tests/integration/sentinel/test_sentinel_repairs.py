@@ -150,6 +150,7 @@ def test_all_restart_with_new_addresses(machine: Machine) -> None:
     assert_whole(machine)
 
 
+@pytest.mark.long
 @releases("redis-7.0", long=("valkey-9.1",))
 def test_a_sentinel_with_a_wrong_password_is_corrected(machine: Machine) -> None:
     form(machine)
@@ -161,6 +162,7 @@ def test_a_sentinel_with_a_wrong_password_is_corrected(machine: Machine) -> None
     assert_whole(machine)
 
 
+@pytest.mark.long
 @releases("redis-7.0")
 def test_a_primary_that_does_not_pause_writes_is_not_replaced(machine: Machine) -> None:
     form(machine)

@@ -584,6 +584,7 @@ def test_remove_asks_for_consent_and_leaves_nothing(deployed: Deployment) -> Non
             deployed.at(port).ping()
 
 
+@pytest.mark.long
 def test_a_primary_that_was_reinstalled_during_an_outage_of_all_empties_no_replica(tmp_path: Path) -> None:
     """No Sentinel answers when it starts, as in a first deploy."""
     with block(3) as ports:

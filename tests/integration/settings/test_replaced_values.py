@@ -66,6 +66,7 @@ def keep_password(deployment):
     path.write_text(NEXT)
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     "release", [None, pytest.param(("redis", "7.0"), marks=pytest.mark.long)], ids=["bundled", "redis"]
 )

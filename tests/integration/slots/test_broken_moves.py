@@ -93,6 +93,7 @@ def test_clients_find_all_keys_when_the_run_reports_the_silent_node(tmp_path: Pa
         assert_kept(made, pairs)
 
 
+@pytest.mark.long
 @by_key
 def test_the_first_keys_of_a_new_shard_outlive_its_primary(tmp_path: Path, binary: Path) -> None:
     """It owns no slot yet, so a Redis replica takes over only if the run promotes it."""

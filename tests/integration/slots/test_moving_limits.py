@@ -136,6 +136,7 @@ def test_a_move_continues_after_a_failover_of_source_or_target(tmp_path: Path, b
         assert not made.converge().changed
 
 
+@pytest.mark.long
 @releases(NAMES[1], long=(NAMES[0], *NAMES[2:]))  # each hands slots over in its own way
 def test_a_failover_of_the_source_in_the_moment_of_handing_over_loses_nothing(tmp_path: Path, binary: Path) -> None:
     """Its successor and the target take its slots at once: Redis leaves it without slots then, and drops what it held."""
@@ -192,6 +193,7 @@ def test_a_successor_of_the_source_acknowledges_no_write_that_it_then_deletes(tm
         assert_proved_once_calm(made, unrest="the test's own failover may outlast the run")
 
 
+@pytest.mark.long
 @releases("redis-7.0")
 def test_a_source_that_dropped_its_keys_and_follows_the_target_gets_them_again(tmp_path: Path, binary: Path) -> None:
     """One outcome of the test above: the source hears of its successor first, and then loses its last slot to the target.
@@ -219,6 +221,7 @@ def test_a_source_that_dropped_its_keys_and_follows_the_target_gets_them_again(t
         assert source.dbsize() == heir.dbsize() > 0
 
 
+@pytest.mark.long
 @releases("redis-7.0", long=("redis-8.0", "redis-8.8"))
 def test_a_failover_of_the_source_takes_no_slots_back_from_a_slow_target(tmp_path, binary, monkeypatch):
     """The target stands still with its order to take the slots. If it then lost them, it would delete their keys."""
@@ -278,6 +281,7 @@ def test_slots_change_their_owner_only_after_the_source_takes_writes_again(tmp_p
         assert_proved_once_calm(made, unrest="the test has paused the source")
 
 
+@pytest.mark.long
 @releases("redis-7.0")
 def test_a_key_whose_migrate_timed_out_and_was_done_all_the_same_is_moved(tmp_path: Path, binary: Path) -> None:
     """The target stands still while keys are under way, and takes them when the source waits no more."""

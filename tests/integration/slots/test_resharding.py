@@ -79,6 +79,7 @@ def test_three_shards_become_four_and_three_again(tmp_path: Path, binary: Path) 
         assert_empty_spares(made, (6, 7))
 
 
+@pytest.mark.long
 @releases("valkey-9.1", long=("redis-8.0", "redis-8.8"))
 def test_a_replica_that_became_a_primary_starts_again_with_its_own_keys_alone(tmp_path: Path, binary: Path) -> None:
     """A reset empties the memory of a replica, and not its append-only file."""
@@ -193,6 +194,7 @@ def test_a_key_by_key_move_that_dies_anywhere_is_finished(tmp_path: Path, binary
             assert_no_slot_is_open(made)
 
 
+@pytest.mark.long
 def test_an_atomic_move_that_was_left_running_is_waited_for(tmp_path: Path) -> None:
     with formed(tmp_path, 8) as made:
         pairs = fill(made, 2000)
@@ -208,6 +210,7 @@ def test_an_atomic_move_that_was_left_running_is_waited_for(tmp_path: Path) -> N
         assert_kept(made, pairs)
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("binary", "end"),
     [

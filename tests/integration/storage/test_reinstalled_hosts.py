@@ -108,6 +108,7 @@ class Deployment:
                 subprocess.run(unpack, input=(saved / host.name).read_bytes(), check=True, timeout=60)
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("mode", ["standalone", *LONG_MODES])
 def test_a_rebuild_finds_the_data_that_has_survived_and_a_deploy_serves_it(lab: Lab, tmp_path: Path, mode: str) -> None:
     deployment = Deployment(tmp_path, lab, mode)
