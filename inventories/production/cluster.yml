@@ -1,5 +1,6 @@
-# The full example: a store on six hosts in three zones, with TLS, users, a firewall, backups and monitoring.
+# The full example: a cluster on six hosts in three zones, with TLS, users, a firewall, backups and monitoring.
 # Each host runs Debian, with 8 GiB of memory and a local disk. Replace the addresses and the backups' destination.
+# For three hosts with 16 GiB each, keep one host of each zone, and add `instances: 2` to its line.
 #
 # Set the four passwords, RESTIC_PASSWORD and your bucket's credentials in the environment, and run `restic init`. Then:
 #
@@ -17,7 +18,7 @@
 
 name: production
 
-# For a security fix, raise the lower bound and deploy.
+# Deploys bring the security patches that shardwright knows of. For a later patch, raise the lower bound.
 engine: {product: valkey, version: ">=9.1.5,<9.2", repository: valkey}
 
 shards: 3
@@ -36,7 +37,7 @@ hosts:
 
 settings:
   maxmemory: 5gb # the rest of the host's memory is for forks and buffers
-  maxmemory-policy: noeviction # a full store refuses writes; for a cache, use allkeys-lru
+  maxmemory-policy: noeviction # a full server refuses writes; for a cache, use allkeys-lru
   maxmemory-clients: 25% # disconnects a stuck client before it fills the server; keep it above your largest value
 
 persistence: {aof: true, fsync: everysec}

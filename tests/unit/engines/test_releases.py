@@ -128,5 +128,5 @@ def test_the_manual_says_which_fixes_the_bundled_engine_lacks():
     lock = tomllib.loads((ROOT / "requirements/engine.toml").read_text())
     (version,) = [path.split("_")[1] for path in lock["packages"]["x86_64"] if "/valkey-server_" in path]
     advisory, page = newest_advisory("valkey", Version.parse(version), cluster=True), ROOT / "docs/hosts/engines.md"
-    claim = f"lacks the security fixes up to {advisory.month}" if advisory else "lacks the security fixes"
+    claim = "lacks the newer security fixes" + (f", up to those of {advisory.month}" if advisory else "")
     assert (claim in page.read_text()) is bool(advisory)
