@@ -301,7 +301,7 @@ def _made(spec: ClusterSpec, tls: Tls) -> Certificates:
         folder = directory / WAITING if others else directory
         folder.mkdir(mode=0o700, exist_ok=True)
         record = directory / ISSUED
-        issued = set(record.read_text("utf-8").splitlines()) if record.exists() else set(names)
+        issued = set(record.read_text("utf-8", "replace").splitlines()) if record.exists() else set(names)
         for name, known in names.items():
             path = folder / f"{name}.pem"
             is_deleted = name in issued and not (directory / path.name).exists() and not ca.derives

@@ -99,7 +99,7 @@ def _new_ca(session: Session, report: Report) -> Iterator[Finding]:
 
     mark = Path(tls.own, NEW_CA)
     # A refused deploy leaves the mark, too. The user then copies the real CA over the new one.
-    if not mark.exists() or not certificates.ca.startswith(mark.read_text("utf-8")):
+    if not mark.exists() or not certificates.ca.startswith(mark.read_text("utf-8", "replace")):
         return
     text = f"a new CA was made for this cluster; its key is only in {certificates.ca_key}"
     hint = "keep a copy of that directory: without it, nobody can deploy to the cluster from another machine or from CI"

@@ -100,7 +100,7 @@ def _advised(wanted: Wanted, product: str, text: str) -> Iterator[Finding]:
     if advisory is None:
         return
     engine = f"{product} {text}"
-    lack = f"lacks security fixes up to {advisory.month}"
+    lack = f"lacks security fixes (latest: {advisory.month})"
     if wanted.bundled:
         message = f"{engine} (bundled) {lack}; get {advisory.fixed} with engine.repository or kubernetes.image"
     else:

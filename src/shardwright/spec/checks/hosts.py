@@ -269,7 +269,7 @@ def _engine(draft: Draft) -> None:
     for problem in engine.check_range(wanted):
         draft.refuse(problem.code, ("engine", "version"), problem.found, problem.wanted, problem.hint)
     if wanted.is_exact and (advisory := newest_advisory(engine.product, wanted.low, cluster=False)):
-        found = f"{engine.title} {wanted.low}, which lacks security fixes up to {advisory.month}"
+        found = f"{engine.title} {wanted.low}, which lacks security fixes (latest: {advisory.month})"
         fixed = (newest_advisory(engine.product, wanted.low, cluster=True) or advisory).fixed  # for any mode
         draft.warn("version-insecure", ("engine", "version"), found, f"{fixed} or newer")
 
