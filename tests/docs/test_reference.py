@@ -27,6 +27,7 @@ WITH_ROLE = [command for command, verb in VERBS.items() if verb.role]
 
 def commands() -> Iterator[str]:
     yield "# Commands\n\nThis is what each command prints with `--help`."
+    yield "A command with the label `reads` changes nothing, apart from its own reports and test data."
     yield from help_texts(click.Context(main, info_name="shardwright", terminal_width=110, **main.context_settings))
 
 
