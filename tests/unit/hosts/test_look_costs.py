@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+import shlex
 import shutil
 import socket
 import subprocess
@@ -77,6 +78,28 @@ def test_listeners_are_listed_only_for_a_host_without_an_identity(
     others = {line for line in lines if not line.startswith("listener ")}
     assert others == {f"user {user}", "user other", "note 7000.expected"}
     assert (ours in lines) == lists_listeners
+
+
+@pytest.mark.parametrize("dropped", ["", "env -u SSH_CONNECTION"])
+@pytest.mark.parametrize(("tag", "is_listed"), [("ours", True), ("our", False)])
+def test_the_firewall_look_finds_its_table_and_the_login_that_sudo_hides(
+    sh: Path, tmp_path: Path, dropped: str, tag: str, is_listed: bool
+) -> None:
+    programs = tmp_path / "programs"
+    programs.mkdir()
+    answers = r'tables) printf "table inet ours\ntable ip our\n" ;; table) printf "\ta\tb\n\t\n" ;;'
+    (programs / "nft").write_text(f"#!/bin/sh\ncase $2 in {answers} esac\n")
+    (programs / "nft").chmod(0o755)
+    look = shlex.join(["sh", "-c", script_text("firewall_look.sh"), "firewall", tag, "none", "none", "1", "", "bus"])
+    # The `exit` keeps each shell alive as a parent.
+    command = f"{dropped} sh -c {shlex.quote(f'{look}; exit')}; exit"
+    variables = {"PATH": f"{programs}:{sh}:/usr/bin:/bin", "SSH_CONNECTION": "192.0.2.1 5 192.0.2.2 22"}
+    lines = subprocess.check_output([sh / "sh", "-c", command], env=variables, text=True).splitlines()
+    assert [line for line in lines if line.startswith("firewall\t")] == [
+        "firewall\tnft\t",
+        *(["firewall\ttable\t a b"] if is_listed else []),
+        "firewall\tssh\t192.0.2.1 5 192.0.2.2 22",
+    ]
 
 
 @dataclass

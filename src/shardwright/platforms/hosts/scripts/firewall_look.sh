@@ -5,10 +5,12 @@
 
 tag=$1 file=$2 unit=$3 priority=$4 ports=$5 scope=$6
 PATH=$PATH:/usr/sbin:/sbin
+newline='
+'
 
 say() { printf 'firewall\t%s\t%s\n' "$1" "${2-}"; }
 
-rows() { tr '\t' ' ' | awk -v key="$1" 'NF { print "firewall\t" key "\t" $0; fflush() }'; } # <key>: each line of stdin
+rows() { awk -v key="$1" 'NF { gsub(/\t/, " "); print "firewall\t" key "\t" $0; fflush() }'; } # <key>: each line of stdin
 
 ask() { # <key> <command>...: its output, or why it failed. Warnings on stderr are not part of its answer.
   key=$1
@@ -20,11 +22,13 @@ ask() { # <key> <command>...: its output, or why it failed. Warnings on stderr a
 }
 exec 4>&1
 
+has_line() { case $newline$1$newline in *"$newline$2$newline"*) ;; *) return 1 ;; esac; } # <text> <line>
+
 if command -v nft >/dev/null; then
   say nft
   if ! tables=$(timeout 60 nft list tables 2>&1 </dev/null); then
     echo "nft list tables: ${tables:-it failed, or took more than 60 s}" | head -n 1 | rows nft-refused
-  elif printf '%s\n' "$tables" | grep -q "table inet $tag\$"; then
+  elif has_line "$tables" "table inet $tag"; then
     ask table nft list table inet "$tag"
   elif ! said=$(timeout 60 nft -c "table inet $tag { chain input { type filter hook input priority filter; }; }" 2>&1 </dev/null); then
     echo "nft: ${said:-it failed, or took more than 60 s}" | head -n 1 | rows nft-refused
@@ -69,9 +73,14 @@ cat /proc/net/tcp /proc/net/tcp6 2>/dev/null | awk -v ports="$ports" '
   $4 == "01" && $8 in users && !(here[2] in listening) && !called[there[1]]++ { print "firewall-called\t" there[1] }'
 
 # sudo drops SSH_CONNECTION, but a parent process still has it.
-pid=$$
-while [ "${pid:-0}" -gt 1 ]; do
+pid=$$ connection=${SSH_CONNECTION-}
+while [ -z "$connection" ]; do
+  parent=0
+  while read -r key value; do
+    [ "$key" != PPid: ] || { parent=$value && break; }
+  done 2>/dev/null <"/proc/$pid/status"
+  [ "$parent" -gt 1 ] || exit 0
+  pid=$parent
   connection=$(tr '\0' '\n' 2>/dev/null <"/proc/$pid/environ" | sed -n 's/^SSH_CONNECTION=//p')
-  [ -z "$connection" ] || { say ssh "$connection"; break; }
-  pid=$(awk '$1 == "PPid:" { print $2 }' "/proc/$pid/status" 2>/dev/null)
 done
+say ssh "$connection"
