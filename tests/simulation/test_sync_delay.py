@@ -13,8 +13,9 @@ from tests.kit.simulation.strategies import topology
 
 from shardwright.members.run_context import RunContext
 from shardwright.members.settings.control.undo_leftovers import undo_leftovers
+from shardwright.model.plan import Phase, Restart, Until
 from shardwright.modes.cluster.control.observation.observe import read_state
-from shardwright.modes.cluster.control.phases.sync_delay import AwaitedSyncs, syncing_at_once
+from shardwright.modes.cluster.control.phases.sync_delay import AwaitedSyncs, delaying_primaries, syncing_at_once
 from shardwright.modes.cluster.control.run import await_ready, wait_until_whole
 from shardwright.modes.cluster.merge_views import with_views
 
@@ -145,6 +146,20 @@ def test_a_primary_keeps_its_delay_for_a_replica_that_can_not_read_its_snapshots
     syncs.expect(state)
     syncs.hasten()
     assert [server.seat for server in scene.primaries if server.settings[DELAY] == "5"] == [state.followed[old]]
+
+
+@pytest.mark.parametrize("is_stranded", [False, True])
+def test_a_restart_skips_the_delay_for_a_replica_that_has_no_link_yet(is_stranded: bool) -> None:
+    """A failover may end a moment before the former primary has its link, and its restart is planned on that look."""
+    scene = Started()
+    scene.start()
+    scene.cluster.clock.sleep(0.3)
+    state, seat = read_state(scene.wanted, scene.transport), scene.replicas[0].seat
+    assert seat not in state.links
+    if is_stranded:
+        state = with_views(state, {seat: replace(state.views[seat], version="8.0.0")})
+    phase = Phase("restart", (Restart(seat, "you asked for it"),), Until.RESTARTED, 60.0)
+    assert delaying_primaries(phase, state) == ([] if is_stranded else [state.followed[seat]])
 
 
 def test_a_value_of_the_user_marks_no_delay_as_temporary() -> None:

@@ -25,9 +25,12 @@ _USUAL = {row.name: row.default for row in _ROWS}
 
 
 def delaying_primaries(phase: Phase, before: ClusterState) -> list[Seat]:
-    """The primaries that would keep a replica waiting that `phase` restarts. Its readers get old values meanwhile."""
-    links = before.links
-    primaries = {links[step.node] for step in phase.steps if isinstance(step, Restart) and step.node in links}
+    """The primaries that would keep a replica waiting that `phase` restarts. Its readers get old values meanwhile.
+
+    The replica needs no link: a failover may end before the former primary has one. For stranded ones, see `expect`.
+    """
+    restarted = {step.node for step in phase.steps if isinstance(step, Restart)} - before.stranded.keys()
+    primaries = {primary for seat, primary in before.followed.items() if seat in restarted}
     return sorted(seat for seat in primaries if _is_usual(before.nodes[seat].view.settings))
 
 
