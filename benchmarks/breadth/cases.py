@@ -330,15 +330,22 @@ def all_cases(*, tiny: bool = False, loopback: bool = False) -> Iterator[Case]:
         values = (scene.usual, 10 * scene.usual) if scene.dimension else (scene.usual,)
         for value in (scene.tiny,) if tiny else values:
             commands = [one for one in scene.commands if not (loopback and one is REBOOT)]  # it would be this machine
-            peers = set()
-            for front_end in (pods.MEMORY, CLI, PYINFRA, ANSIBLE):
-                for command in commands:
-                    if front_end not in command.front_ends:
-                        continue
-                    if command.peer is not None and command.peer not in peers:
-                        peers.add(command.peer)
-                        yield _case(scene, value, command.peer, command.peer.front_ends[0])
-                    yield _case(scene, value, command, front_end)
+            cases = [*_cases_of(scene, value, commands)]
+            if value > scene.usual:  # only the command line removes so many servers, and the other front ends need them
+                cases.sort(key=lambda case: case.front_end == CLI and case.command in (REMOVE, RESTORE))
+            yield from cases
+
+
+def _cases_of(scene: Scene, value: int, commands: Sequence[Command | InMemory]) -> Iterator[Case]:
+    peers = set()
+    for front_end in (pods.MEMORY, CLI, PYINFRA, ANSIBLE):
+        for command in commands:
+            if front_end not in command.front_ends:
+                continue
+            if command.peer is not None and command.peer not in peers:
+                peers.add(command.peer)
+                yield _case(scene, value, command.peer, command.peer.front_ends[0])
+            yield _case(scene, value, command, front_end)
 
 
 def _case(scene: Scene, value: int, command: Command | InMemory, front_end: str) -> Case:
