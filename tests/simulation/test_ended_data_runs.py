@@ -92,7 +92,7 @@ def test_it_notices_plaintext_that_the_next_run_leaves(mode: str, verb: str, eff
 
 def test_it_notices_an_old_backup_that_loses_its_snapshot_before_its_manifest() -> None:
     def delete(old_sets) -> None:
-        for file in sorted(old_sets._others[0].folder.iterdir(), key=lambda file: ".rdb" not in file.name):
+        for file in sorted(old_sets._found.expired[0].iterdir(), key=lambda file: ".rdb" not in file.name):
             file.unlink()
 
     case = ended_at("single: backup", "unlink", 1, Crash.NONE)
