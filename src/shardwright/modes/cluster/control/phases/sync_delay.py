@@ -77,12 +77,13 @@ class AwaitedSyncs:
                 self._replicas[primary] = replicas[primary]
 
     def hasten(self) -> None:
-        """Skip the delay of each watched primary whose replicas have all asked."""
+        """Skip the delay of each watched primary whose replicas have all asked, if one of them needs a full sync."""
         if not self._replicas:
             return
         infos = read_info(self._transport, self._replicas, "replication")
-        due = [seat for seat, info in infos.items() if number(info, "connected_slaves") >= self._replicas[seat]]
-        self._replicas = {seat: count for seat, count in self._replicas.items() if seat not in due}
+        asked = [seat for seat, info in infos.items() if number(info, "connected_slaves") >= self._replicas[seat]]
+        self._replicas = {seat: count for seat, count in self._replicas.items() if seat not in asked}
+        due = [seat for seat in asked if any(",state=wait_bgsave," in value for value in infos[seat].values())]
         self._hastened += due
         _skip_delay(due, self._transport)
 
