@@ -31,15 +31,13 @@ from dataclasses import dataclass
 from functools import partial
 from pathlib import Path
 from types import FunctionType
-from typing import Any, TypeVar
+from typing import Any
 
 import coverage
 import libcst
 import pytest
 from _pytest.runner import runtestprotocol
 from mutmut.mutation.file_mutation import create_mutations
-
-T = TypeVar("T")
 
 DECIDING = (
     # Recovery
@@ -165,7 +163,7 @@ def function_in(namespace: Mapping[str, Any], names: Sequence[str]) -> FunctionT
     return function
 
 
-def in_fork(work: Callable[[], T]) -> T | None:
+def in_fork[T](work: Callable[[], T]) -> T | None:
     """The result of `work` in a process of its own; None if that has died, or has reached its time limit."""
     context = multiprocessing.get_context("fork")
     receiver, sender = context.Pipe(duplex=False)

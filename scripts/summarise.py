@@ -39,7 +39,7 @@ def read_section(total: Sum, results: Path, name: str, code: int) -> None:
         for case in ElementTree.parse(file).iter("testcase"):  # noqa: S314 - pytest wrote it just now
             found = True
             read_case(total, case)
-    except (OSError, ElementTree.ParseError):
+    except OSError, ElementTree.ParseError:
         total.failures.append(f"the {name} tests left no results: pytest ended with {code}")
         return
     if not found and code in (0, NOTHING_COLLECTED):

@@ -201,7 +201,7 @@ def is_formed(addresses: set[str]) -> bool:
     try:
         with closing(Judge([(address, 6379) for address in [*addresses]], replicas=3)) as judge:
             return judge.formed()
-    except (OSError, KeyError):  # a server that is starting answers with an error
+    except OSError, KeyError:  # a server that is starting answers with an error
         return False
 
 

@@ -9,15 +9,11 @@ from __future__ import annotations
 import threading
 from collections import deque
 from collections.abc import Callable, Iterable
-from typing import TypeVar
-
-T = TypeVar("T")
-R = TypeVar("R")
 
 MEANWHILE_SECONDS = 2.0
 
 
-def run_parallel(
+def run_parallel[T, R](
     work: Callable[[T], R], items: Iterable[T], *, limit: int | None = None, meanwhile: Callable[[], object] = tuple
 ) -> list[R]:
     """The results of `work` for all items, in their order.

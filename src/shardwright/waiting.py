@@ -10,14 +10,10 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass, field
-from typing import TypeVar
 
 from shardwright.model.progress import Moment, Progress, ProgressEvent, no_progress
 from shardwright.model.work import Work, WorkMeter
 from shardwright.ports import Clock
-
-Lack = TypeVar("Lack")
-"""What a look still misses, such as a text or a list of servers. It is empty, or None, once the condition holds."""
 
 GROWTH = 20
 """A pause that may grow is the time waited so far, divided by this."""
@@ -72,7 +68,7 @@ class Wait:
         """Whether the last look at `work` has found any."""
         return bool(self._meter.current)
 
-    def until(
+    def until[Lack](
         self,
         look: Callable[[], Lack | None],
         error: Callable[[Lack], Exception],
@@ -81,14 +77,16 @@ class Wait:
         """Wait until `look` misses nothing.
 
         Args:
-            look: returns what is still missing.
+            look: returns what is still missing, such as a text or a list of servers; empty or None if nothing is.
             error: makes the error to raise from what is missing when the limit has passed.
             describe: puts what is missing into words for the progress.
         """
         if lack := self.still_missing(look, describe):
             raise error(lack)
 
-    def still_missing(self, look: Callable[[], Lack | None], describe: Callable[[Lack], str] = str) -> Lack | None:
+    def still_missing[Lack](
+        self, look: Callable[[], Lack | None], describe: Callable[[Lack], str] = str
+    ) -> Lack | None:
         """Like `until`, for a caller that goes on after the limit. Returns what is missing then, or None."""
         lack = None
         for _ in self:

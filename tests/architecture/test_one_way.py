@@ -97,12 +97,6 @@ def test_no_job_asks_whether_it_is_a_preview():
     assert {source for source, node in attributes if ast.unparse(node).endswith("request.dry")} == PREVIEWS.keys()
 
 
-def test_no_call_names_the_steps_of_a_plan():
-    """`Phase[Step](...)` passes mypy. But Python 3.11 then sets an attribute, which a frozen class with slots refuses."""
-    calls = (node.func for _, node in nodes() if isinstance(node, ast.Call) and isinstance(node.func, ast.Subscript))
-    assert {ast.unparse(call.value) for call in calls} & {"Phase", "Plan"} == set()
-
-
 def test_no_code_decides_by_our_own_messages():
     assert {source for source, node in nodes() if reads_a_message(node)} <= READERS_OF_MESSAGES.keys()
     assert reads_a_message(ast.parse("'loses-shard' in error.hint", mode="eval").body)

@@ -49,8 +49,6 @@ DOORS = {
     "patchelf": ["shardwright/platforms/hosts/bundle/"],
     "debian": ["shardwright/platforms/hosts/bundle/"],
 }
-# mypy brings these along. They are imported only while it checks types.
-FOR_MYPY = ("typing_extensions",)
 # Modules that act on the world or give another answer each time; pure code has no use for them.
 EFFECTS = {"asyncio", "http", "multiprocessing", "random", "secrets", "select", "shutil", "socket", "subprocess"}
 EFFECTS |= {"tempfile", "threading", "time", "urllib"}
@@ -72,7 +70,7 @@ def imports(source: str) -> Iterator[str]:
     for node in ast.walk(tree(source)):
         if isinstance(node, ast.Import):
             yield from (name.name.split(".")[0] for name in node.names)
-        elif isinstance(node, ast.ImportFrom) and not node.level and node.module not in (None, *FOR_MYPY):
+        elif isinstance(node, ast.ImportFrom) and not node.level and node.module is not None:
             yield node.module.split(".")[0]
 
 

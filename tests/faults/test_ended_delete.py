@@ -42,7 +42,7 @@ def delete_until(folder, last, failure):
             patch.setattr(os, name, counted(getattr(os, name)))
         try:
             delete_backup(folder)
-        except (Killed, ApplyError):
+        except Killed, ApplyError:
             return True
     return False
 

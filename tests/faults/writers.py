@@ -119,7 +119,7 @@ class Writer:
         write.outcome, write.port = Outcome.REFUSED, port
         try:
             connection = self._connection(port, write.database)
-        except (OSError, Refusal):
+        except OSError, Refusal:
             return ""
         write.outcome, replicas = Outcome.UNKNOWN, self.deployment.most_replicas
         try:

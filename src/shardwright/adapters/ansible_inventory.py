@@ -83,7 +83,7 @@ def _configured_login(source: str) -> dict[str, Any]:
     try:
         dump = json.loads(_output("ansible-config", source, ansible_config.DUMP))
         return ansible_config.login_of(ansible_config.settings_in(dump))
-    except (ValueError, KeyError, TypeError, AttributeError):
+    except ValueError, KeyError, TypeError, AttributeError:
         raise _failed(source, "ansible-config gave no list of settings") from None
 
 

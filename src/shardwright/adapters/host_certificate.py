@@ -56,7 +56,7 @@ class Certificate:
         try:
             authority = paramiko.PKey.from_type_string(type_of(self.authority), self.authority)
             return authority.verify_ssh_sig(self.signed_part, paramiko.Message(self.signature))
-        except (paramiko.SSHException, UnknownKeyType, ValueError, OverflowError):
+        except paramiko.SSHException, UnknownKeyType, ValueError, OverflowError:
             return False
 
 

@@ -162,7 +162,7 @@ def _host_name(target: str, config: str | None) -> str:
         return "127.0.0.1"
     try:
         return ssh_config.resolve(target, Ssh(config=config), _parsed).hostname
-    except (OSError, ValueError):
+    except OSError, ValueError:
         return target
 
 

@@ -120,7 +120,7 @@ class LoggedInSocket:
         """Serve one client. If the login fails, close only this client's connection; the next client may try again."""
         try:
             conversation = _Conversation(client, self._enter, self._seat, self._seats)
-        except (OSError, ObservationError):
+        except OSError, ObservationError:
             _end(client)
         else:
             conversation.run()

@@ -264,7 +264,7 @@ def _stale(connection: Connection) -> bool:
     """Return whether the server closed the connection, or sent data that no command asked for."""
     try:
         return bool(connection.can_read(timeout=0))
-    except (RedisError, OSError, TooMuch):
+    except RedisError, OSError, TooMuch:
         return True
 
 
@@ -272,7 +272,7 @@ def _read(connection: Connection) -> Reply:
     try:
         reply: Reply = connection.read_response(disable_decoding=True)
         return reply
-    except (ConnectionError, TimeoutError):
+    except ConnectionError, TimeoutError:
         raise
     except ResponseError as error:
         text = _server_text(error)

@@ -37,7 +37,7 @@ def actor(environment: Mapping[str, str] = os.environ) -> str:
     """Return ``user@host``; in CI, followed by a comma and the URL of the job."""
     try:
         user = getpass.getuser()
-    except (KeyError, OSError):
+    except KeyError, OSError:
         user = f"uid-{os.getuid()}"
     who = f"{user}@{socket.gethostname()}"
     job = job_url(environment)

@@ -161,7 +161,7 @@ def _options(name: str, ssh: Ssh, parse: Callable[[str, str], Options]) -> Optio
         done = subprocess.run(
             [*words, "--", name], stdin=subprocess.DEVNULL, capture_output=True, timeout=SSH_SECONDS, check=True
         )
-    except (OSError, subprocess.SubprocessError):
+    except OSError, subprocess.SubprocessError:
         return parse(file, name) if exists else {}
     options: dict[str, list[str]] = {}
     for line in os.fsdecode(done.stdout).splitlines():

@@ -293,7 +293,7 @@ class _KeyLogin:
             stream.connect(os.environ.get("SSH_AUTH_SOCK", "") if login.agent is None else login.agent)
             agent._connect(stream)
             keys: Sequence[paramiko.PKey] = agent.get_keys()
-        except (OSError, paramiko.SSHException):
+        except OSError, paramiko.SSHException:
             return ()
         files = [Path(f"{key.removesuffix('.pub')}.pub") for key in login.keys]
         if not login.only_keys or not files or not all(is_readable_file(file) for file in files):

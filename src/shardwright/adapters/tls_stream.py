@@ -15,7 +15,7 @@ from collections.abc import Callable, Collection
 from contextlib import suppress
 from dataclasses import replace
 from threading import Lock
-from typing import Any, TypeVar, cast
+from typing import Any, cast
 
 from shardwright.adapters.bounded_stream import Connect, Stream
 from shardwright.errors import ObservationError
@@ -24,8 +24,6 @@ from shardwright.model.endpoint import Endpoint
 from shardwright.model.seat import Seat
 from shardwright.parallel import run_parallel
 from shardwright.ports import Addresses
-
-T = TypeVar("T")
 
 CHUNK = 1 << 16
 MOMENT = 0.001
@@ -135,7 +133,7 @@ class TlsStream:
     def __getattr__(self, name: str) -> Any:
         return getattr(self._raw, name)
 
-    def _await(self, act: Callable[[], T]) -> T:
+    def _await[T](self, act: Callable[[], T]) -> T:
         """Call `act` until enough data has arrived, and return its result. One timeout applies to all of that data."""
         deadline = time.monotonic() + self._limit if self._limit else None
         while True:
@@ -224,7 +222,7 @@ class TlsConnector:
         try:
             raw = self._raw(seat, self._addresses.endpoint(seat), HANDSHAKE_SECONDS)
             stream = self._encrypted(raw, seat, HANDSHAKE_SECONDS, self._unchecked)
-        except (OSError, ObservationError):
+        except OSError, ObservationError:
             return ""
         try:
             return stream.chain

@@ -58,7 +58,7 @@ def known_places(environment: Environment, reports: Path) -> tuple[Place, ...]:
         texts = [*noted.values()]
     try:
         found += map(read_place, texts)
-    except (PlanError, RuntimeError):  # somebody has edited the note
+    except PlanError, RuntimeError:  # somebody has edited the note
         return tuple(found)
     return tuple(dict.fromkeys(found))
 
@@ -96,5 +96,5 @@ def _read(path: Path, field: str) -> dict[str, str]:
     """The texts of one field by environment; empty if the note is missing, damaged, or has another format."""
     try:
         return Stored.parse(read_stored(path), FORMAT)[field].texts_by_name
-    except (OSError, ValueError):
+    except OSError, ValueError:
         return {}

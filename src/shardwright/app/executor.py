@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from shardwright.app.job import HostStep, Job, JobStep, PlatformStep, ReadingStep
+from shardwright.app.job import HostStep, Job, PlatformStep, ReadingStep
 from shardwright.app.session import Session
 from shardwright.errors import ShardwrightError
 from shardwright.model.consent import missing_consent
@@ -13,7 +13,7 @@ from shardwright.model.progress import PhaseProgress, reporting
 from shardwright.model.wording import count
 
 
-def execute(session: Session, job: Job[JobStep]) -> None:
+def execute[JobStep](session: Session, job: Job[JobStep]) -> None:
     """Plan the job. A preview adds the plan to the session's notes; any other run carries it out, phase by phase.
 
     Raises:
@@ -37,13 +37,13 @@ def execute(session: Session, job: Job[JobStep]) -> None:
     job.finish()
 
 
-def _allowed(session: Session, job: Job[JobStep], plan: Plan[JobStep]) -> Plan[JobStep]:
+def _allowed[JobStep](session: Session, job: Job[JobStep], plan: Plan[JobStep]) -> Plan[JobStep]:
     if refusal := missing_consent(plan.hazards, session.request.allow, job.subject):
         raise refusal
     return plan
 
 
-def _carry_out(session: Session, job: Job[JobStep], phase: Phase[JobStep]) -> None:
+def _carry_out[JobStep](session: Session, job: Job[JobStep], phase: Phase[JobStep]) -> None:
     session.require_lock()
     if job.delegates(phase) or not phase.steps:
         job.carry_out(phase, PhaseProgress(session.progress, phase.name))

@@ -5,13 +5,10 @@ from __future__ import annotations
 from abc import ABC, abstractmethod
 from collections.abc import Iterable
 from dataclasses import dataclass, replace
-from typing import Generic, TypeVar
 
 from shardwright.errors import ShardwrightError
 from shardwright.model.plan import Phase, Plan
 from shardwright.model.progress import PhaseProgress
-
-JobStep = TypeVar("JobStep")
 
 
 @dataclass(frozen=True, slots=True)
@@ -35,7 +32,7 @@ class ReadingStep:
     """Base of the steps that change nothing, such as a comparison. They are shown, but not recorded as changes."""
 
 
-class Job(ABC, Generic[JobStep]):
+class Job[JobStep](ABC):
     """One run of a verb. Each method may raise `ShardwrightError`.
 
     Attributes:
@@ -69,12 +66,12 @@ class Job(ABC, Generic[JobStep]):
         """Whether a mode, or the job itself, reports the progress of this phase, and records what it sends."""
         return False
 
-    def announce(self, plan: Plan[JobStep]) -> None:
+    def announce(self, plan: Plan[JobStep]) -> None:  # noqa: B027 - most jobs restart nothing
         """If the plan comes to restarts or handovers, give these to `RunContext.announce`."""
 
     def remarks(self, plan: Plan[JobStep]) -> Iterable[str]:  # noqa: ARG002 - for jobs that have some
         """Lines for a preview, after the steps."""
         return ()
 
-    def finish(self) -> None:
+    def finish(self) -> None:  # noqa: B027 - optional
         """After the last phase, or without any: prove the result, and leave notes for the user."""

@@ -101,7 +101,7 @@ def _read(library: bytes) -> RestoreNotes:
     try:
         fields = Stored.parse(_FIELDS.findall(library)[0], FORMAT)
         return RestoreNotes(fields["serial"].count, [*map(_note, fields["restores"])])
-    except (IndexError, ValueError):
+    except IndexError, ValueError:
         return RestoreNotes()
 
 

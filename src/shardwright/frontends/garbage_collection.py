@@ -6,7 +6,7 @@ import atexit
 import gc
 
 NEW_OBJECTS = 500_000
-"""Number of new objects between two searches: more than the imports make. The default of Python 3.11 is 700."""
+"""Number of new objects between two searches: more than the imports make. Python's default is 2,000."""
 
 
 def collect_rarely() -> None:

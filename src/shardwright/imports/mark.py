@@ -97,5 +97,5 @@ def mark_in(reply: Reply) -> ImportMark | None:
         fields = Stored.parse(_FIELDS.findall(code)[0])
         details = fields.get("details", {}).texts_by_name
         return ImportMark(fields["source"].text, fields["name"].text, fields.get("state", "").text, details)
-    except (IndexError, ValueError):
+    except IndexError, ValueError:
         return ImportMark("", "an unknown source")

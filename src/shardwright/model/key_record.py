@@ -58,7 +58,7 @@ class KeyRecord:
         """Whether this record is so recent, and so close to `newer`, that it need not be replaced."""
         if abs(newer.written - self.written) >= KEPT_SECONDS or len(self.counts) != len(newer.counts):
             return False
-        return all(map(_is_close, self.counts, newer.counts))
+        return all(map(_is_close, self.counts, newer.counts, strict=True))
 
 
 def read_record(text: str) -> KeyRecord | None:

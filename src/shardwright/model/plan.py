@@ -10,7 +10,6 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass, field
 from enum import Enum, StrEnum, auto
-from typing import TYPE_CHECKING, Generic
 
 from shardwright.model.backup import SaveSnapshot
 from shardwright.model.endpoint import NodeId
@@ -31,16 +30,6 @@ from shardwright.model.sentinel_steps import Detach, EndFailover, ForgetLost, Mo
 from shardwright.model.slot_steps import CancelImport, CloseSlot, FinishSlot, MigrateSlots, NameOwner
 from shardwright.model.slots import SlotSet
 from shardwright.model.spec_change import SpecChange
-
-if TYPE_CHECKING:
-    from typing_extensions import TypeVar
-
-    AnyStep_co = TypeVar("AnyStep_co", covariant=True, default="Step")
-    """The steps of a plan: those for servers, unless a verb has its own. `str` puts each into words."""
-else:  # Python 3.11 knows no defaults
-    from typing import TypeVar
-
-    AnyStep_co = TypeVar("AnyStep_co", covariant=True)
 
 
 @dataclass(frozen=True, slots=True)
@@ -433,14 +422,14 @@ class Aim(Enum):
 
 
 @dataclass(frozen=True, slots=True)
-class Phase(Generic[AnyStep_co]):
+class Phase[AnyStep = Step]:
     """Steps in any order, and the condition that ends the phase. It must hold within `limit` seconds.
 
     `aim` only chooses the words that a run shows.
     """
 
     name: str
-    steps: tuple[AnyStep_co, ...]
+    steps: tuple[AnyStep, ...]
     until: Until = Until.DONE
     limit: float = 0.0
     kind: PhaseKind = PhaseKind.PLANNED
@@ -501,13 +490,13 @@ class Hazard:
 
 
 @dataclass(frozen=True, slots=True)
-class Plan(Generic[AnyStep_co]):
+class Plan[AnyStep = Step]:
     """Ordered phases, hazards, and a fingerprint: the SHA-256 of the topology and state that the plan is based on.
 
     `postponed` are the hazards of steps that it leaves out for lack of consent. A deploy asks for that at its end.
     """
 
-    phases: tuple[Phase[AnyStep_co], ...] = ()
+    phases: tuple[Phase[AnyStep], ...] = ()
     hazards: tuple[Hazard, ...] = ()
     fingerprint: str = ""
     postponed: tuple[Hazard, ...] = ()
@@ -518,6 +507,6 @@ class Plan(Generic[AnyStep_co]):
         return not self.phases
 
     @property
-    def steps(self) -> tuple[AnyStep_co, ...]:
+    def steps(self) -> tuple[AnyStep, ...]:
         """All steps in the order of the phases."""
         return tuple(step for phase in self.phases for step in phase.steps)

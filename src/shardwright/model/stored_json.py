@@ -10,11 +10,10 @@ import json
 from collections.abc import Iterator
 from dataclasses import dataclass
 from datetime import datetime
-from typing import Any, TypeVar
+from typing import Any
 
 from shardwright.model.slots import SlotSet
 
-_T = TypeVar("_T")
 _LAST_SECOND = 253_402_300_799
 """The end of the year 9999, after which no time can be printed."""
 _KINDS = {str: "text", int: "a whole number", float: "a fraction", bool: "true or false", list: "a list", dict: "a map"}
@@ -125,7 +124,7 @@ class Stored:
         """The error for a value of the right type that makes no sense. It quotes nothing: records may hold passwords."""
         return ValueError(f"{self.place or 'its content'} is not {wanted}")
 
-    def _of(self, kind: type[_T]) -> _T:
+    def _of[T](self, kind: type[T]) -> T:
         if type(self.value) is not kind:
             found = _KINDS.get(type(self.value), "null")
             raise ValueError(f"{self.place or 'its content'} is {found}, wanted {_KINDS[kind]}")
@@ -136,6 +135,6 @@ def seconds_at(time: str) -> float | None:
     """The seconds since 1970 at a time in ISO 8601; None if the text is no such time."""
     try:
         seconds = datetime.fromisoformat(time).timestamp()
-    except (ValueError, OverflowError):
+    except ValueError, OverflowError:
         return None
     return seconds if 0 <= seconds <= _LAST_SECOND else None

@@ -84,7 +84,7 @@ def _compiled_templates() -> jinja2.BytecodeCache | None:
     version = hashlib.sha256(Path(__file__).read_bytes()).hexdigest()[:12]
     try:
         return jinja2.FileSystemBytecodeCache(pattern=f"shardwright-{version}-%s")
-    except (RuntimeError, OSError):
+    except RuntimeError, OSError:
         return None
 
 

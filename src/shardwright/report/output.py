@@ -14,12 +14,10 @@ from contextlib import contextmanager
 from dataclasses import fields, is_dataclass, replace
 from enum import Enum
 from io import TextIOWrapper
-from typing import Any, TextIO, TypeVar, cast
+from typing import Any, TextIO, cast
 
 from shardwright.model.masking import masked
 from shardwright.model.wording import printable
-
-_Value = TypeVar("_Value")
 
 _PATHS = frozenset({"path", "report"})
 """Programs open these, so they keep bytes that are not UTF-8."""
@@ -40,9 +38,9 @@ def _printable(text: str) -> str:
     return printable(text.replace("\r\n", "\n"))  # ssh ends its lines so
 
 
-def shown_values(value: _Value, key: object = "") -> _Value:
+def shown_values[Value](value: Value, key: object = "") -> Value:
     """Return a copy of mappings, lists and dataclasses with each text as people may see it. Keys stay as they are."""
-    return cast("_Value", _shown_value(value, key))
+    return cast("Value", _shown_value(value, key))
 
 
 def _shown_value(value: Any, key: object) -> Any:

@@ -147,7 +147,7 @@ def open_ca(certificate: str, key: Secret, password: Secret | None) -> Leaf:
     word = password.reveal().encode() if locked and password is not None else None
     try:
         loaded = serialization.load_pem_private_key(key.reveal().encode(), word)
-    except (ValueError, TypeError, UnsupportedAlgorithm):
+    except ValueError, TypeError, UnsupportedAlgorithm:
         raise ValueError("a key that tls.ca_password does not decrypt" if locked else "no private key") from None
     made = x509.load_pem_x509_certificate(certificate.encode())
     if not isinstance(loaded, ec.EllipticCurvePrivateKey) or loaded.public_key() != made.public_key():
@@ -167,7 +167,7 @@ def _private_part(text: str) -> Secret:
     """Return only the key of a text, in the format that it has there. A damaged or encrypted one is returned as it is."""
     try:
         key = serialization.load_pem_private_key(text.encode(), None)
-    except (ValueError, TypeError, UnsupportedAlgorithm):
+    except ValueError, TypeError, UnsupportedAlgorithm:
         return Secret(text)
     formats = serialization.PrivateFormat
     form = formats.PKCS8 if "BEGIN PRIVATE KEY" in text else formats.TraditionalOpenSSL
@@ -324,7 +324,7 @@ def _key(certificate: x509.Certificate, secret: Secret) -> Iterator[Fault]:
         hint = "openssl pkey -in KEY -out PLAIN.key; chmod 600 PLAIN.key"
         yield Fault("tls-key-encrypted", "a key that needs a password", "a key without one", hint, of_key=True)
         return
-    except (ValueError, UnsupportedAlgorithm):
+    except ValueError, UnsupportedAlgorithm:
         hint = f"convert it: openssl pkey -in FILE -out NEW; {_TIDY}"
         yield Fault("tls-not-pem", "no private key that can be read", "a key as PEM text", hint, of_key=True)
         return
@@ -412,7 +412,7 @@ def _trust(chain: Chain, trusted: Chain) -> Iterator[Fault]:
 def _issued(one: x509.Certificate, issuer: x509.Certificate) -> bool:
     try:
         one.verify_directly_issued_by(issuer)
-    except (ValueError, TypeError, InvalidSignature):
+    except ValueError, TypeError, InvalidSignature:
         return False
     return True
 

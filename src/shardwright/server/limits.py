@@ -3,13 +3,11 @@
 from __future__ import annotations
 
 from collections.abc import Collection, Mapping
-from typing import TypeVar
 
 from shardwright.engines.values import bytes_of
 from shardwright.errors import choices
 from shardwright.model.option_words import ENVIRONMENT
 
-_Count = TypeVar("_Count", int, float)
 MAXCLIENTS = "maxclients"
 NEARLY = 0.95
 """Share of `maxmemory` or `maxclients` from which a server gets a warning."""
@@ -67,7 +65,7 @@ def client_memory_limit(settings: Mapping[str, str]) -> int:
     return bytes_of(text) or 0
 
 
-def evictable_keys(settings: Mapping[str, str], keys: _Count, expiring: _Count) -> _Count:
+def evictable_keys[Count: (int, float)](settings: Mapping[str, str], keys: Count, expiring: Count) -> Count:
     """Return how many of its `keys` a full server may evict, if `expiring` of them have a time to live."""
     policy = settings.get("maxmemory-policy", "noeviction").lower()
     if policy == "noeviction" or settings.get("import-mode") == "yes":

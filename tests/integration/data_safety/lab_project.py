@@ -173,7 +173,7 @@ def eventually(condition: Callable[[], object], what: str) -> None:
     def holds() -> object:
         try:
             return condition()
-        except (redis.RedisError, redis.exceptions.RedisClusterException):
+        except redis.RedisError, redis.exceptions.RedisClusterException:
             return False
 
     wait_for(holds, what, LIMIT)

@@ -58,7 +58,7 @@ def up(port: int) -> bool:
     """Whether somebody listens now: a client of redis-py would try again, for longer than a drill keeps a server away."""
     try:
         socket.create_connection(("127.0.0.1", port), timeout=5).close()
-    except (ConnectionRefusedError, ConnectionResetError):  # reset: it was killed just now
+    except ConnectionRefusedError, ConnectionResetError:  # reset: it was killed just now
         return False
     return True
 

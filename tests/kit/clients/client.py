@@ -86,7 +86,7 @@ def serve():
         try:
             if name not in calls:
                 calls[name] = start(request)
-            reply = {"values": list(map(calls[name], request["keys"], request["values"]))}
+            reply = {"values": list(map(calls[name], request["keys"], request["values"], strict=False))}
         except Exception as error:
             reply = {"error": f"{type(error).__name__}: {error}"}
         with printing:

@@ -128,7 +128,7 @@ class Trial(ABC):
         handler = signal.signal(signal.SIGINT, signal.default_int_handler)  # background jobs ignore it
         try:
             failure = self._run(self.edit.after, self.edit.request, self.effects)
-        except (Killed, KeyboardInterrupt):
+        except Killed, KeyboardInterrupt:
             if self.effects.fatal is None:
                 raise
             failure = "ended"

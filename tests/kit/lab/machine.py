@@ -70,7 +70,7 @@ class Machine:
         """The saved record. If there is none, or it is incomplete after a kill, the record of a new host."""
         try:
             return Record(**json.loads(self._record.read_text()))
-        except (FileNotFoundError, json.JSONDecodeError):
+        except FileNotFoundError, json.JSONDecodeError:
             return Record()
 
     def remember(self, record: Record) -> None:
@@ -98,7 +98,7 @@ class Machine:
         try:
             pid = int((self.home / "pid").read_text())
             words = re.split(rb"[\0 ]", Path(f"/proc/{pid}/cmdline").read_bytes())
-        except (OSError, ValueError):
+        except OSError, ValueError:
             return None
         return pid if f"--machine={self.unique}".encode() in words else None
 

@@ -335,5 +335,5 @@ def end(pid: int, directory: str) -> None:
         if pid and os.readlink(f"/proc/{pid}/cwd") == str(Path(directory).resolve()):
             os.kill(pid, signal.SIGCONT)
             os.kill(pid, signal.SIGKILL)
-    except (FileNotFoundError, ProcessLookupError):
+    except FileNotFoundError, ProcessLookupError:
         pass

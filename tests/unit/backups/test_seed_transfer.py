@@ -66,7 +66,7 @@ class Rebuild:
         self.folder, self.storage = directory / "here/sets" / NAME, directory / "storage/sets" / NAME
         self.folder.mkdir(parents=True)
         self.contents = [b"REDIS0011" + random.Random(n).randbytes(SIZE) for n in range(3)]
-        shards = tuple(map(self._snapshot, range(3), ("0-5460", "5461-10922", "10923-16383")))
+        shards = tuple(map(self._snapshot, range(3), ("0-5460", "5461-10922", "10923-16383"), strict=True))
         backup = BackupSet(NAME, "trial", "2026-01-01T00:00:00Z", "valkey", "9.1.0", "0", shards, {}, ())
         (self.folder / "manifest.json").write_text(to_json(backup))
         folders = SharedBackup.folders.fget

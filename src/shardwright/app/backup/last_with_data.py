@@ -69,7 +69,7 @@ def last_with_data(
         seconds = HOST_SECONDS if is_on_hosts(place) else SECONDS
     try:
         return read_within(place, seconds, search)
-    except (ShardwrightError, OSError):
+    except ShardwrightError, OSError:
         return None
 
 

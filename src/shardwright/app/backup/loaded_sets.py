@@ -63,7 +63,7 @@ def _read(store: Store, cluster: str) -> dict[str, list[str]]:
     try:
         fields = Stored.parse(store.read_record(_file(cluster)))
         return {digest: [*names.texts] for digest, names in fields["loaded"].items()}
-    except (FileNotFoundError, ValueError):
+    except FileNotFoundError, ValueError:
         return {}
 
 

@@ -163,7 +163,7 @@ def engine_of_program(program: Path) -> tuple[str, Version] | None:
     try:
         words = [str(program), "--version"]
         output = subprocess.run(words, stdin=subprocess.DEVNULL, capture_output=True, timeout=SECONDS, check=False)
-    except (OSError, subprocess.TimeoutExpired):
+    except OSError, subprocess.TimeoutExpired:
         return None
     found = _VERSION.match(output.stdout)
     return ("redis" if found[1] == b"Redis" else "valkey", Version.parse(found[2].decode())) if found else None

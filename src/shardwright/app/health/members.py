@@ -108,7 +108,7 @@ def _of_nodes(answers: Answers) -> Members:
             info, nodes = _replies(lines, 2)
             myself, peers = parse_nodes(text_of(nodes))
             serves = parse_info(info).get("cluster_state") == "ok"
-        except (Unreadable, IndexError):
+        except Unreadable, IndexError:
             continue
         views.append((serves, _node_members(address, myself, peers)))
     if not views:

@@ -65,7 +65,7 @@ class LogReader:
         errors = [*{str(error): error for _, error in sorted(self._failures.items())}.values()]
         return Recent(self._cleaned(lines[first:]), first > 0, errors)
 
-    def follow(self, warn: Callable[[str], object]) -> Generator[list[LogLine], None, None]:
+    def follow(self, warn: Callable[[str], object]) -> Generator[list[LogLine]]:
         """Yield new lines several times a second, or an empty list. Ends only if no log can be read any more.
 
         `warn` is called when a log breaks off, and when it is back.

@@ -26,7 +26,7 @@ def read_since(text: str, now: datetime) -> int:
     """
     try:
         return max(nanoseconds(_time(text.strip(), now)), 0)
-    except (ValueError, KeyError, OverflowError, OSError):
+    except ValueError, KeyError, OverflowError, OSError:
         wanted = (
             "a duration (10m, 1h30m, 2d), a time (14:05, '2026-12-28 14:05', 2026-12-28T14:05Z), today or yesterday"
         )

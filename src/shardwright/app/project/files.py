@@ -109,7 +109,7 @@ def is_edited(script: Path) -> bool:
     """Return whether a deploy script does more than import one function and call it without arguments."""
     try:
         module = ast.parse(script.read_bytes())
-    except (SyntaxError, ValueError):
+    except SyntaxError, ValueError:
         return True
     statements = module.body[1:] if ast.get_docstring(module) else module.body
     text = "\n".join(map(ast.unparse, statements))

@@ -86,7 +86,7 @@ def require_copyable(
 
 def trial_loads(
     session: Session, source: SetReader, snapshots: Sequence[ShardSnapshot]
-) -> Generator[tuple[ShardSnapshot, Transport], None, None]:
+) -> Generator[tuple[ShardSnapshot, Transport]]:
     """Yield each snapshot while a throw-away server has it. For errors, see `require_copyable`."""
     spec = session.environment.spec
     program = keep_local_engine(session)

@@ -5,7 +5,6 @@ from __future__ import annotations
 import os
 from collections.abc import Callable, Iterable, Iterator
 from pathlib import Path
-from typing import TypeVar
 
 from shardwright.app.backup.chosen_set import chosen_set
 from shardwright.app.backup.host_place import reachable
@@ -25,10 +24,9 @@ from shardwright.spec.model import ClusterSpec
 from shardwright.spec.model.mounts import mount_of
 
 LISTING_SECONDS = 120.0
-_Result = TypeVar("_Result")
 
 
-def read_store(session: Session, place: Place, read: Callable[[Store], _Result]) -> _Result:
+def read_store[Result](session: Session, place: Place, read: Callable[[Store], Result]) -> Result:
     """Call `read` with the store at `place`. One on the storage of the hosts can be read before that is mounted."""
     place = _readable(session, place)
     # Remotes and hosts limit each call. A directory may be on a mount that hangs.

@@ -31,7 +31,7 @@ except OSError as error:
 """
 
 
-def file_parts(file: Path) -> Generator[bytes, None, None]:
+def file_parts(file: Path) -> Generator[bytes]:
     """Yield the content of a file, in parts of at most `PART` bytes.
 
     Raises:

@@ -87,7 +87,7 @@ class SetReader:
         with closing(self.parts(snapshot)) as parts:
             return next(parts, b"")[:HEAD]
 
-    def parts(self, snapshot: ShardSnapshot) -> Generator[bytes, None, None]:
+    def parts(self, snapshot: ShardSnapshot) -> Generator[bytes]:
         """Yield a snapshot in parts. An encrypted one is decrypted on the way, and age checks that it is whole.
 
         Whoever keeps the parts of another one must compare them with its checksum.

@@ -92,7 +92,7 @@ class SetWriter:
         try:
             shard, basis = note_from_json(read_stored(self.folder / f".{name}.done"))
             fits = basis == self._basis(ownership) and checksum(self.folder / shard.file) == shard.sha256
-        except (OSError, ValueError):
+        except OSError, ValueError:
             return None
         return shard if fits else None
 

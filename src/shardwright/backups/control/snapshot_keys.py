@@ -108,7 +108,7 @@ def read_sizes(reader: Transport, pattern: bytes = ALL_KEYS) -> Iterator[tuple[i
     return _read_rows(reader, 0, pattern)
 
 
-def read_batches(reader: SnapshotReader, pattern: bytes = ALL_KEYS) -> Generator[Batch, None, None]:
+def read_batches(reader: SnapshotReader, pattern: bytes = ALL_KEYS) -> Generator[Batch]:
     """Yield all keys that have not expired.
 
     Args:

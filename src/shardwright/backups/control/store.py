@@ -8,7 +8,7 @@ from concurrent.futures import Future
 from contextlib import AbstractContextManager
 from itertools import takewhile
 from pathlib import Path
-from typing import Protocol, TypeVar
+from typing import Protocol
 
 from shardwright.backups.control import programs
 from shardwright.backups.control.backup_directory import DirectoryStore, damage
@@ -18,8 +18,6 @@ from shardwright.errors import ObservationError, PlanError
 from shardwright.model.backup_owner import Owner
 from shardwright.model.backup_place import Place, Remote, cluster_of, is_on_hosts, place_arguments
 from shardwright.model.progress import Progress, no_progress
-
-_Result = TypeVar("_Result")
 
 
 class Store(Protocol):
@@ -62,13 +60,13 @@ def open_store(place: Place, seconds: float = programs.SECONDS, progress: Progre
     return DirectoryStore(place) if isinstance(place, Path) else remote_store(place, seconds, progress)
 
 
-def read_within(place: Place, seconds: float, read: Callable[[Store], _Result]) -> _Result:
+def read_within[Result](place: Place, seconds: float, read: Callable[[Store], Result]) -> Result:
     """Call `read` with the store at `place`, in a thread: on a hard NFS mount, it waits as long as the server is down.
 
     Raises:
         ShardwrightError: ``backups-unreadable`` if there is no answer within `seconds`; or the errors of `read`.
     """
-    result: Future[_Result] = Future()
+    result: Future[Result] = Future()
 
     def work() -> None:
         try:

@@ -7,7 +7,7 @@ from collections.abc import Callable, Iterable, Sequence
 from dataclasses import replace
 from functools import wraps
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, ParamSpec, TypeVar
+from typing import TYPE_CHECKING, Any
 
 import click
 
@@ -18,8 +18,6 @@ from shardwright.report.output import echo
 if TYPE_CHECKING:
     from shardwright.app.environment import Environment
 
-P = ParamSpec("P")
-R = TypeVar("R")
 
 _WORDING = f"{__name__}.wording"
 """Key in click's context for the `Wording` of the command's environment, once it is found."""
@@ -31,7 +29,7 @@ class Terminated(KeyboardInterrupt):
     """SIGTERM or SIGHUP has arrived. Its argument is the number of the signal."""
 
 
-def exits_with_code(function: Callable[P, R]) -> Callable[P, R]:
+def exits_with_code[**P, R](function: Callable[P, R]) -> Callable[P, R]:
     """Prints shardwright's errors without a traceback, and exits with their code."""
 
     @wraps(function)

@@ -419,7 +419,7 @@ class _AfterOperation(BaseStateCallback):
 
 
 @operation()
-def carry_out(call: Call, stage: DeployStage) -> Generator[FunctionCommand, None, None]:
+def carry_out(call: Call, stage: DeployStage) -> Generator[FunctionCommand]:
     """An operation of a call. It waits before it yields, so that pyinfra counts a change only if there was one."""
     yield from call.commands(ctx_host.get(), stage)  # type: ignore[no-untyped-call]
 

@@ -219,7 +219,8 @@ class Comparison:
             selections = _elements(self._source, database, "SSCAN", key, size)
         else:
             selections = ((first, first + size - 1) for first in range(0, summary.length, size))
-        while commands := [piece(key, summary.kind, *selection) for selection in islice(selections, PIECES)]:
+        while some := list(islice(selections, PIECES)):
+            commands = [piece(key, summary.kind, *selection) for selection in some]
             if any(a != b or a == UNREADABLE for a, b in self._on_one(database, seat, commands)):
                 return False
         return True
@@ -281,7 +282,7 @@ def coverage_notes(comparisons: Collection[Comparison]) -> Iterator[str]:
         yield oversized_note(oversized)
 
 
-def compare_all_keys(comparisons: Sequence[Comparison], target: Target) -> Generator[Findings, None, None]:
+def compare_all_keys(comparisons: Sequence[Comparison], target: Target) -> Generator[Findings]:
     """Compare all keys of several sources, side by side. Yield after each batch. Close this before the sources end."""
     for group in batched(comparisons, AT_ONCE):
         databases = [comparison.databases() for comparison in group]

@@ -95,7 +95,7 @@ class RdbFile:
         try:
             with check_process(program, self.content, RealClock()) as process:
                 _, output = process.result()
-        except (OSError, subprocess.TimeoutExpired):
+        except OSError, subprocess.TimeoutExpired:
             return {}, None
         ends = _END.findall(output)
         return dict(_FIELD.findall(output)), int(ends[-1]) if ends else None

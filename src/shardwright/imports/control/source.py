@@ -12,7 +12,7 @@ from dataclasses import dataclass, field
 from functools import cache
 from importlib.resources import files
 from itertools import chain
-from typing import NamedTuple, TypeVar, cast
+from typing import NamedTuple, cast
 
 from shardwright.backups.control.ask_servers import SECONDS, UNANSWERED, ask_info, read_functions
 from shardwright.errors import ObservationError, ShardwrightError
@@ -25,7 +25,6 @@ from shardwright.ports import Transport
 from shardwright.server.load import ServerLoad
 from shardwright.server.small_steps import with_small_steps
 
-T = TypeVar("T")
 Row = tuple[bytes, bytes, bytes, bytes]
 """A key; when it expires, as digits of Unix milliseconds, or 0; the form of its value; the value."""
 DUMPED, STRING, COMMANDS, LARGE, GONE = b"d", b"s", b"c", b"l", b"x"
@@ -188,7 +187,7 @@ class Source:
                 return
 
 
-def read_ahead(batches: Iterator[T]) -> Generator[T, None, None]:
+def read_ahead[T](batches: Iterator[T]) -> Generator[T]:
     """Yield the batches of a source, which reads the next one meanwhile. Close this before others use its transport."""
     with ThreadPoolExecutor(1, thread_name_prefix="source") as reader:
         reading = reader.submit(next, batches, None)
@@ -198,7 +197,7 @@ def read_ahead(batches: Iterator[T]) -> Generator[T, None, None]:
             yield batch
 
 
-def batched(items: Sequence[T], size: int) -> Iterator[Sequence[T]]:
+def batched[T](items: Sequence[T], size: int) -> Iterator[Sequence[T]]:
     """Yield the items in slices of at most `size`."""
     return (items[first : first + size] for first in range(0, len(items), size))
 

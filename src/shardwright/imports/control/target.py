@@ -295,7 +295,7 @@ class Target:
         self.write(dict.fromkeys(marks, (delete_library(LIBRARY),)))
         try:
             self.make_durable()
-        except (ApplyError, KeyboardInterrupt):
+        except ApplyError, KeyboardInterrupt:
             put_marks_back(marks, self.context.transport)
             raise
 

@@ -150,7 +150,7 @@ def _processor_seconds(server: Symptoms) -> float:
     fields = ("used_cpu_sys_main_thread", "used_cpu_user_main_thread")
     try:
         return sum(float(server.later[name]) - float(server.info[name]) for name in fields)
-    except (KeyError, ValueError):
+    except KeyError, ValueError:
         return 0.0
 
 

@@ -4,15 +4,12 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Sequence
 from dataclasses import replace
-from typing import TypeVar
 
 from shardwright.model.plan import Failover, Phase, Promote, Replicate, Reset, Restart
 from shardwright.model.price import PhasePrice, Price, known_sum
 from shardwright.model.seat import Seat
 from shardwright.model.slot_steps import FinishSlot, MigrateSlots
 from shardwright.model.spec_change import Layout
-
-_Step = TypeVar("_Step")
 
 
 class Steps:
@@ -36,7 +33,7 @@ class Steps:
         """The steps that no change stands for so far."""
         return [step for step in self.all if id(step) not in self._listed]
 
-    def of(self, kind: type[_Step]) -> list[_Step]:
+    def of[Step](self, kind: type[Step]) -> list[Step]:
         """The `unlisted` steps of one kind."""
         return [step for step in self.unlisted if isinstance(step, kind)]
 

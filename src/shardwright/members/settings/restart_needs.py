@@ -115,7 +115,7 @@ def reasons_by_binary(topology: Wanted, view: ObservedProcess, start: StartState
 def _coming(start: StartState) -> str:
     try:
         product, version = identify_binary(start.coming)
-    except (ObservationError, SpecError):
+    except ObservationError, SpecError:
         return ""
     return f"{product} {version}"
 
@@ -189,7 +189,7 @@ def refuse_upgrade_path(views: Mapping[Seat, ObservedServer], starts: Mapping[Se
         try:
             product, version = identify_binary(start.coming)
             reason = blocked(view.product, Version.parse(view.version), product, version)
-        except (ObservationError, SpecError):
+        except ObservationError, SpecError:
             continue
         if reason is not None:
             raise PlanError(

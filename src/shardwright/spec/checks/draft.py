@@ -10,7 +10,7 @@ from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field, replace
 from functools import cache
 from pathlib import Path as FilePath
-from typing import Annotated, Any, TypeVar
+from typing import Annotated, Any
 
 from pydantic import BeforeValidator, TypeAdapter, ValidationError
 from pydantic.fields import FieldInfo
@@ -54,7 +54,6 @@ _WANTED = {
 }
 _LONGEST_FIELD = 200
 """No field of ours or of another tool has a longer name."""
-S = TypeVar("S", bound=Section)
 FindHosts = Callable[[InventorySection, SshSection], list[dict[str, Any]]]
 """Returns the hosts of an inventory as entries of a list of `hosts`, or raises a `SpecError`.
 
@@ -99,7 +98,7 @@ class Draft:
     unread_hosts: InventorySection | None = None
     unchecked: list[str] = field(default_factory=list)
 
-    def get(self, name: str, kind: type[S]) -> S | None:
+    def get[S: Section](self, name: str, kind: type[S]) -> S | None:
         """The section `name`; None if it is invalid."""
         value = self.sections.get(name)
         return value if isinstance(value, kind) else None
@@ -375,7 +374,7 @@ def _value_at(data: object, path: Path) -> object:
     for part in path:
         try:
             data = data[part]  # type: ignore[index]
-        except (LookupError, TypeError):
+        except LookupError, TypeError:
             return data
     return data
 

@@ -74,6 +74,6 @@ def _product_in(bundle: Path) -> str:
             first = archive.next()
             manifest = archive.extractfile(first) if first is not None and first.isfile() else None
             product = Stored.parse(manifest.read(BUNDLE_MANIFEST_BYTES))["product"].text if manifest is not None else ""
-    except (OSError, EOFError, ValueError, tarfile.TarError, zlib.error):
+    except OSError, EOFError, ValueError, tarfile.TarError, zlib.error:
         return ""
     return product if product in ("redis", "valkey") else ""

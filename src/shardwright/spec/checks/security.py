@@ -393,7 +393,7 @@ def _is_tracked(path: FilePath) -> bool:
     words = ["git", "-C", str(path.parent), "ls-files", "--error-unmatch", "--", path.name]
     try:
         done = subprocess.run(words, stdin=subprocess.DEVNULL, capture_output=True, timeout=GIT_SECONDS, check=False)
-    except (OSError, subprocess.TimeoutExpired):
+    except OSError, subprocess.TimeoutExpired:
         return False
     return done.returncode == 0
 

@@ -144,7 +144,7 @@ def _is_ca_of(path: Path, cluster: str) -> bool:
     try:
         lines = read_regular(path, PEM_BYTES)[0].splitlines()
         encoded = base64.b64decode(b"".join(line for line in lines if not line.startswith(b"-")))
-    except (OSError, ValueError):
+    except OSError, ValueError:
         return False
     return f"shardwright {cluster[:40]} ".encode() in encoded
 

@@ -16,7 +16,7 @@ def _is_empty(path: Path | str) -> bool:
     """Whether the file has nothing but blanks and line breaks; False if it can't be read."""
     try:
         text, _ = read_regular(Path(path), KEY_BYTES)
-    except (OSError, ValueError):
+    except OSError, ValueError:
         return False
     return not text.strip()
 
@@ -34,7 +34,7 @@ def has_passphrase(path: str) -> bool:
     """Whether the key needs a passphrase or an ssh agent that holds it; False if the file can't be read."""
     try:
         text, _ = read_regular(Path(path).expanduser(), KEY_BYTES)
-    except (OSError, ValueError):
+    except OSError, ValueError:
         return False
     if b"ENCRYPTED" in text:
         return True

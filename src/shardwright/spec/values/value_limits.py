@@ -4,15 +4,12 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 from enum import StrEnum
-from typing import Generic, TypeVar
 
 from shardwright.spec.values.names import nearest, quoted, refuse
 
-E = TypeVar("E", bound=StrEnum)
-
 
 @dataclass(frozen=True, slots=True)
-class Words(Generic[E]):
+class Words[E: StrEnum]:
     """Accepts the values of an enumeration."""
 
     kind: type[E]
@@ -29,7 +26,7 @@ class Words(Generic[E]):
         return self.kind(text)
 
 
-def word(kind: type[E]) -> Words[E]:
+def word[E: StrEnum](kind: type[E]) -> Words[E]:
     """Accepts the values of `kind`."""
     return Words(kind)
 

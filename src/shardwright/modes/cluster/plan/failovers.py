@@ -49,7 +49,7 @@ def failover_phases(topology: Topology, state: ClusterState, rolled: RollingRest
         phases.append(Phase("wait for all nodes", (), Until.READY, 60.0 + len(state.nodes) + copy_seconds(state)))
 
     leading = {**rolled.leading, **asked}
-    able = _able_replicas(topology, state, rolled) | {name: [] for name in asked}
+    able = {**_able_replicas(topology, state, rolled), **{name: [] for name in asked}}
     # With a stranded replica, the cluster will not be whole.
     if not state.stranded.keys() - state.upgraded:
         for choose in (even_failovers,) if topology.even_primaries else (_failovers_into_zone, failovers_for_majority):

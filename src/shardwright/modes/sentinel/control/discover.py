@@ -5,7 +5,6 @@ from __future__ import annotations
 import re
 from collections.abc import Callable, Iterable, Sequence
 from dataclasses import replace
-from typing import TypeVar
 
 from shardwright.errors import PlanError
 from shardwright.model.endpoint import host_port
@@ -20,7 +19,6 @@ from shardwright.server.running_settings import readable_settings
 
 SeatAt = Callable[[str, int, int], Seat]
 """Returns the seat for an IP address, a client port and a bus port."""
-_View = TypeVar("_View")
 
 
 def discover(transport: Transport, door: Seat, seat_at: SeatAt) -> State | None:
@@ -115,12 +113,12 @@ def _refuse_other_primaries(sentinel: Seat, names: Sequence[str]) -> None:
         raise PlanError("adopt-layout", text, hint="give each primary its own Sentinels; then adopt again")
 
 
-def _read(
+def _read[View](
     transport: Transport,
     seats: Iterable[Seat],
     questions: Sequence[Command],
-    parse: Callable[[Address, Sequence[Reply]], _View],
-) -> dict[Seat, _View]:
+    parse: Callable[[Address, Sequence[Reply]], View],
+) -> dict[Seat, View]:
     views, silent = {}, []
     for seat, answer in transport.ask(dict.fromkeys(seats, questions), timeout=TIMEOUT).items():
         if isinstance(answer, Silence):

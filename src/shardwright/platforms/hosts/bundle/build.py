@@ -428,7 +428,7 @@ def _patchelf() -> str:
 def _run(*command: str) -> str:
     try:
         done = subprocess.run(command, capture_output=True, text=True, timeout=120, check=False)
-    except (FileNotFoundError, PermissionError):  # the second, if PATH has a directory that can't be entered
+    except FileNotFoundError, PermissionError:  # the second, if PATH has a directory that can't be entered
         raise ApplyError(
             "bundle-no-tool", f"{command[0]} is not installed here", hint=f"install {command[0]}"
         ) from None

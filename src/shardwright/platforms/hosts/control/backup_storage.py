@@ -15,7 +15,6 @@ from collections.abc import Callable, Iterator, Sequence
 from contextlib import AbstractContextManager, nullcontext, suppress
 from dataclasses import dataclass, field, replace
 from functools import partial
-from typing import TypeVar
 
 from shardwright.errors import ApplyError, ObservationError
 from shardwright.model.backup_place import cluster_of
@@ -38,7 +37,6 @@ PART = 1 << 23
 """Bytes of a file in one call. They come as text, which is all that the connections of Ansible carry."""
 _ENDED = "ended "
 _FILE = re.compile(r"-\S+ (?P<size>\d+) \./(?P<name>[^/]+)")
-_Result = TypeVar("_Result")
 _Sizes = dict[str, dict[str, int]]
 
 
@@ -179,7 +177,7 @@ class BackupStorage:
             text = f"{subject(host)} can't change {folder}: {_reason(code, output)}"
             raise ApplyError("backup-not-written", text, hint=f"see it on that host: findmnt -T {folder}")
 
-    def _on_first_host(self, work: Callable[[HostSpec], _Result]) -> _Result:
+    def _on_first_host[Result](self, work: Callable[[HostSpec], Result]) -> Result:
         """The result on the first host where `work` succeeds. Otherwise, raises the error of the first host."""
         errors = []
         deadline = time.monotonic() + SEARCH_SECONDS

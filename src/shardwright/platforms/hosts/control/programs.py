@@ -14,12 +14,11 @@ from collections.abc import Callable, Iterable
 from concurrent.futures import Future
 from contextlib import suppress
 from queue import Empty, Queue
-from typing import Any, NamedTuple, TypeVar
+from typing import Any, NamedTuple
 
 from shardwright.platforms.hosts.bootstrap import COMMAND
 from shardwright.platforms.hosts.control.connections import Finished, Stream
 
-T = TypeVar("T")
 EXIT_SECONDS = 30
 """How long a local command may take to end after its stream is closed."""
 
@@ -35,7 +34,7 @@ class Program(NamedTuple):
     stop: Callable[[], object]
 
 
-def in_background(work: Callable[[], T]) -> Future[T]:
+def in_background[T](work: Callable[[], T]) -> Future[T]:
     """Start `work` in a thread that does not delay the end of the process."""
     future: Future[T] = Future()
 

@@ -71,7 +71,7 @@ def _running_engine(process: ProcessState) -> tuple[str, Version | None]:
     """Product and version that a running server reports; if that is unreadable, the product in its binary's name."""
     try:
         return identify_binary(process.version)
-    except (ObservationError, SpecError):
+    except ObservationError, SpecError:
         name = process.binary.removesuffix(" (deleted)").rsplit("/", 1)[-1]
         return next((product for product in PRODUCTS if product in name), ""), None
 

@@ -50,7 +50,7 @@ def _other_engine(place: str, blueprint: Blueprint, state: HostState) -> PlanErr
     engine = blueprint.engine
     try:
         product, version = identify_binary(state.engine)
-    except (ObservationError, SpecError):
+    except ObservationError, SpecError:
         if "denied" in dict(state.program_flaws) and state.engine.endswith("Permission denied"):
             return None  # it was asked as the servers' user: `_out_of_reach` says that
         text = place + f" --version printed: {state.engine or 'nothing'}; wanted the version of {engine.product}"

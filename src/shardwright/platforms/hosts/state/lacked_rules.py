@@ -53,7 +53,7 @@ def too_new_rules(blueprint: Blueprint, state: HostState) -> frozenset[str]:
             continue
         try:
             product, version = identify_binary(process.version)
-        except (ObservationError, SpecError):
+        except ObservationError, SpecError:
             continue  # the installed version decides
         rules |= {need.rule.lower() for need in blueprint.rule_needs if not need.is_met_by(product, version.series)}
     return frozenset(rules)

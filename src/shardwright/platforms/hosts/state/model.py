@@ -557,7 +557,7 @@ class HostState:
         """The version of the program that a service would start now; None if there is none of this product."""
         try:
             installed, version = identify_binary(self.engine)
-        except (ObservationError, SpecError):
+        except ObservationError, SpecError:
             return None
         return version if installed == product else None
 

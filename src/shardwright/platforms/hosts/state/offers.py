@@ -76,7 +76,7 @@ def package_downgrades(
     coming = coming_version(state)
     try:
         product, installed = identify_binary(state.engine)
-    except (ObservationError, SpecError):
+    except ObservationError, SpecError:
         return
     if coming and product == engine.product and coming < installed and packages[0] in dict(state.packages):
         _, _, remove = _COMMANDS[state.family]

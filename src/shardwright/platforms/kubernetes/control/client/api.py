@@ -18,7 +18,7 @@ import time
 from collections.abc import Callable, Container, Iterable, Iterator, Mapping
 from contextlib import contextmanager, suppress
 from dataclasses import replace
-from typing import Any, TypeVar
+from typing import Any
 from urllib.parse import urlencode
 
 from shardwright.errors import ApplyError, ObservationError, PlanError, ShardwrightError
@@ -54,8 +54,6 @@ _FIRST_REPEATS = 3
 
 Object = dict[str, Any]
 Query = Mapping[str, str] | None
-A = TypeVar("A")
-B = TypeVar("B")
 COLLECTIONS = {
     "ConfigMap": "api/v1",
     "ControllerRevision": "apis/apps/v1",
@@ -228,7 +226,7 @@ class Api:
         path, body = self.path(kind, name), json.dumps({"metadata": metadata})
         return self.call("PATCH", path, body, kind=_MERGE, tolerated=(http.client.NOT_FOUND,)) is not None
 
-    def run_parallel(self, work: Callable[[A], B], items: Iterable[A]) -> list[B]:
+    def run_parallel[A, B](self, work: Callable[[A], B], items: Iterable[A]) -> list[B]:
         """`parallel.run_parallel`, with the limit for requests to an API server."""
         return run_parallel(work, items, limit=WORKERS)
 
@@ -434,7 +432,7 @@ def _whole_lines(response: http.client.HTTPResponse) -> Iterator[bytes]:
         yield rest
 
 
-def if_allowed(read: Callable[[], A]) -> A | None:
+def if_allowed[A](read: Callable[[], A]) -> A | None:
     """Return what `read` returns; None if the user lacks the right to read that."""
     try:
         return read()

@@ -219,7 +219,7 @@ def _parse(program: str, output: bytes) -> Credentials:
         )
         end = status.get("expirationTimestamp")
         expires = datetime.fromisoformat(end).timestamp() if end else None
-    except (ValueError, LookupError, TypeError, AttributeError):
+    except ValueError, LookupError, TypeError, AttributeError:
         raise PluginFailure(f"{program} printed no valid ExecCredential") from None
     if bool(certificate) != bool(key) or not (token or certificate):
         raise PluginFailure(f"{program} printed neither a token, nor both clientCertificateData and clientKeyData")

@@ -55,12 +55,12 @@ class Login:
 def trusting(file: str | None = None, text: str | None = None) -> ssl.SSLContext:
     """TLS settings that trust the CAs in a PEM file or text; those of this machine if there is neither.
 
-    They accept what kubectl accepts, with every Python. From 3.13 on, Python by default rejects the CAs of MicroK8s and
-    of older EKS clusters, which lack some extensions. Before 3.13, it does not trust an intermediate CA alone.
+    They accept what kubectl accepts. By default, Python rejects the CAs of MicroK8s and of older EKS clusters, which lack
+    some extensions.
 
     Raises:
         OSError: the certificates can't be read.
     """
     tls = ssl.create_default_context(cafile=file, cadata=text)
-    tls.verify_flags = tls.verify_flags & ~ssl.VERIFY_X509_STRICT | ssl.VERIFY_X509_PARTIAL_CHAIN
+    tls.verify_flags &= ~ssl.VERIFY_X509_STRICT
     return tls

@@ -313,9 +313,9 @@ class _Wire:
         try:
             self._stream.settimeout(left if self.waits else 0)
             return self._stream.recv(_PIECE)
-        except (ssl.SSLWantReadError, BlockingIOError):
+        except ssl.SSLWantReadError, BlockingIOError:
             raise BlockingIOError(errno.EWOULDBLOCK, "nothing is there yet") from None
-        except (OSError, ValueError):  # `ssl` raises the latter if another thread has closed the socket
+        except OSError, ValueError:  # `ssl` raises the latter if another thread has closed the socket
             if self.closed:
                 return b""
             raise

@@ -6,7 +6,6 @@ Each node is checked first. So a second run changes nothing and does not send th
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping, Sequence
-from typing import TypeVar
 
 from shardwright.errors import ApplyError, ObservationError, ShardwrightError, merged
 from shardwright.model.placement import PlaceForecast
@@ -19,7 +18,6 @@ from shardwright.spec.model import HostSpec
 
 LOOK_SECONDS, PREPARE_SECONDS = 60.0, 900.0
 AT_ONCE = 8
-A = TypeVar("A")
 
 
 def prepare_nodes(
@@ -82,7 +80,7 @@ def _look(
     return states, _digest(image, states) if image is not None else ""
 
 
-def on_each(nodes: Sequence[HostSpec], work: Callable[[HostSpec], A]) -> list[A]:
+def on_each[A](nodes: Sequence[HostSpec], work: Callable[[HostSpec], A]) -> list[A]:
     """Call `work` for several nodes at a time.
 
     Raises:

@@ -74,7 +74,7 @@ def without_watcher(api: Api, pods: Iterable[PodState], port: int) -> set[str]:
     def lacks_watcher(pod: PodState) -> bool:
         try:
             return started_without_watcher(_start_token(api, pod.name, port, (pod.uid, pod.started)))
-        except (OSError, ShardwrightError):
+        except OSError, ShardwrightError:
             return False
 
     asked = [pod for pod in pods if pod.ready and pod.answers and not pod.serverless]
@@ -120,7 +120,7 @@ def silence_cause(api: Api, pod: str) -> Finding | None:
     """Why its server does not answer, as `templates/kubernetes/liveness.sh` finds it; None if that is not known."""
     try:
         lines = PodStreams(api).script(pod, " ".join((*POD_SCRIPT, "cause")), _CAUSE_CONNECT_SECONDS, _CAUSE_SECONDS)
-    except (OSError, ShardwrightError):
+    except OSError, ShardwrightError:
         return None
     cause = lines[-1] if lines else ""
     log = f"kubectl logs -n {api.namespace} {pod} -c server"

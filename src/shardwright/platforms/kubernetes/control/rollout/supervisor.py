@@ -199,7 +199,7 @@ class PodSupervisor:
             query = {"container": container or SERVER, "tailLines": "5", "limitBytes": "1000"}
             lines = self.api.lines(self.api.path("Pod", pod, "log"), query, endless=False)
             return b"\n".join(lines).decode("utf-8", "replace")
-        except (Status, OSError, ShardwrightError):  # there is no log yet, or we lack the right to read it
+        except Status, OSError, ShardwrightError:  # there is no log yet, or we lack the right to read it
             return ""
 
     def free_space(self, node: Seat) -> int | None:  # noqa: ARG002

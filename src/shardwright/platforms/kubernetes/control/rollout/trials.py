@@ -280,7 +280,7 @@ def engine_in(api: Api, pod: str, server: str) -> tuple[str, Version] | None:
     try:
         output = PodStreams(api).script(pod, f"{server} --version", CONNECT_SECONDS, ANSWER_SECONDS)
         return identify_binary("\n".join(output))
-    except (OSError, ShardwrightError):
+    except OSError, ShardwrightError:
         return None
 
 
