@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 import re
 import shutil
+import ssl
 import subprocess
 import sys
 import tarfile
@@ -20,6 +21,7 @@ from tests.kit.projects.environments import ROOT, SHARDWRIGHT
 from shardwright.frontends.cli import main
 
 pytestmark = pytest.mark.skipif(not shutil.which("busybox"), reason="the image needs busybox")
+OPENSSL = "/usr/bin/openssl"
 PROJECT = {
     "inventories/shop/cluster.yml": 0o644,
     "inventories/shop/tls/ca.key": 0o600,
@@ -61,7 +63,8 @@ def image(tmp_path_factory: pytest.TempPathFactory):
     root.chmod(0o755)
     archive = project / "tool.tar"
     archive.write_text("of an earlier build")
-    words = [SHARDWRIGHT, "image", "tool", "--out=tool.tar", "--project=.", "--program=find", f"--cache={LAYERS}"]
+    words = [SHARDWRIGHT, "image", "tool", "--out=tool.tar", "--project=.", f"--cache={LAYERS}"]
+    words += ["--program=find", f"--program={OPENSSL}"]
     done = subprocess.run(words, cwd=project, capture_output=True, text=True, timeout=500)
     assert done.returncode == 0, done.stderr
     yield Unpacked(archive, root, done.stderr)
@@ -87,6 +90,15 @@ def test_it_has_the_pages_the_engine_of_drills_and_added_programs(image: Unpacke
     done = image.run("python3", "-c", code)
     assert done.stdout == f"{sys.version}\n", done.stderr
     assert [*image.root.rglob("engine.tar.gz")]
+
+
+@needs_root(CHROOT)
+def test_python_and_an_added_program_each_keep_their_own_openssl(image: Unpacked) -> None:
+    done = image.run("python3", "-c", "import ssl; print(ssl.OPENSSL_VERSION)")
+    assert done.stdout == f"{ssl.OPENSSL_VERSION}\n", done.stderr
+    assert image.run("openssl", "version").stdout == subprocess.check_output(
+        [OPENSSL, "version"], text=True, timeout=60
+    )
 
 
 def test_it_has_no_path_of_this_machine(image: Unpacked) -> None:

@@ -11,6 +11,7 @@ import os
 import platform
 import shutil
 import ssl
+import sys
 import tempfile
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import ExitStack, suppress
@@ -135,7 +136,7 @@ def _first_layer(
 
 
 def _libraries(modules: Files, programs: Files) -> Files:
-    """The loader, at the path that programs name. All other libraries stand beside libc, where the loader finds them."""
+    """The libraries that Python, its modules and added programs are linked with."""
     linked = [file for path, file in modules.items() if path == PYTHON or path.endswith(".so")]
     paths = needed(linked)
     if programs:
@@ -143,7 +144,19 @@ def _libraries(modules: Files, programs: Files) -> Files:
     packed = {file.resolve() for file in linked} | {file.resolve() for file in modules.values() if ".so." in file.name}
     libraries = [Path(path) for path in paths if Path(path).resolve() not in packed]
     home = next((file.parent for file in libraries if file.name == "libc.so.6"), Path("/lib"))
-    return {str(file if file.name.startswith("ld-") else home / file.name)[1:]: file for file in libraries}
+    return {str(_place(file, home))[1:]: file for file in libraries}
+
+
+def _place(library: Path, beside_libc: Path) -> Path:
+    """Where the loader of the image will find a library. It has no cache, and the loader itself stays where it is.
+
+    A Python that brings its own libraries, as conda's does, finds them by relative paths. They move to /usr with it, and
+    so stay apart from the system's libraries of the same names, which an added program may need.
+    """
+    plain = Path(os.path.normpath(library))
+    if plain != library and plain.is_relative_to(sys.base_prefix):
+        return "/usr" / plain.relative_to(sys.base_prefix)
+    return library if library.name.startswith("ld-") else beside_libc / library.name
 
 
 def _system_entries() -> Iterator[Entry]:
