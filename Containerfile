@@ -1,7 +1,7 @@
 # The image of shardwright, for the reconciler and for scheduled backups. See docs/kubernetes/helm.md.
 #
 #   podman build --tag registry.example.com/shardwright:0.8.0 .
-ARG BASE=docker.io/library/python:3.13-slim-trixie
+ARG BASE=docker.io/library/python:3.15-slim-trixie
 
 FROM $BASE AS build
 RUN python -m venv /opt/shardwright

@@ -37,13 +37,8 @@ jobs:
         with:
           persist-credentials: false
 
-      - name: Install micromamba, unless the runner has it
-        run: |
-          if ! command -v micromamba; then
-            "${CONDA:?the runner needs micromamba or conda}/bin/conda" create --yes --quiet \
-              --prefix "$RUNNER_TEMP/conda" --override-channels --channel conda-forge micromamba
-            sudo ln -s "$RUNNER_TEMP/conda/bin/micromamba" /usr/local/bin/micromamba
-          fi
+      - name: Install the languages and micromamba
+        run: .github/prepare-runner
 
       - name: Install the sidecars, and make .venv
         run: |

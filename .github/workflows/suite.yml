@@ -30,13 +30,8 @@ jobs:
           fetch-depth: 0 # tests run the code of earlier releases
           persist-credentials: false
 
-      - name: Install micromamba, unless the runner has it
-        run: |
-          if ! command -v micromamba; then
-            "${CONDA:?the runner needs micromamba or conda}/bin/conda" create --yes --quiet \
-              --prefix "$RUNNER_TEMP/conda" --override-channels --channel conda-forge micromamba
-            sudo ln -s "$RUNNER_TEMP/conda/bin/micromamba" /usr/local/bin/micromamba
-          fi
+      - name: Install the languages and micromamba
+        run: .github/prepare-runner
 
       - name: Let root use the checkout
         run: |

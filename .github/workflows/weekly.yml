@@ -24,6 +24,9 @@ jobs:
           fetch-depth: 0 # tests run the code of earlier releases
           persist-credentials: false
 
+      - name: Install the languages and micromamba
+        run: .github/prepare-runner
+
       - name: Test
         env:
           VERSIONS: ${{ matrix.versions }}

@@ -9,7 +9,7 @@
 #   KNOWN_HOSTS      the hosts' ssh keys, one a line
 #   CA_KEY           with tls: true, the text of tls-cache/ca.key; commit ca.crt with git add -f
 # Let production admit only main. Give production-preview required reviewers: it runs the code of pull requests.
-# The runner needs git, and Python 3.11 or newer with venv. It must reach the hosts by ssh, and their client ports
+# Your own runner needs git, and python3.15 with venv. It must reach the hosts by ssh, and their client ports
 # unless cache.yml says transport: ssh.
 name: cache
 
@@ -60,7 +60,7 @@ jobs:
       - &install
         name: Install
         run: |
-          python3 -m venv .venv
+          python3.15 -m venv .venv
           .venv/bin/pip install --require-hashes --no-deps -r requirements/run.txt
           .venv/bin/pip install --no-index --no-deps wheels/shardwright-*.whl
 
@@ -120,6 +120,9 @@ jobs:
       FOLDER: ${{ matrix.folder }}
     steps:
       - *checkout
+      - uses: actions/setup-python@6d4fd22b20465ccc0f7354476588e8df7c9ca0e0 # v7.1.0
+        with:
+          python-version: "3.15"
       - *install
       - name: Check the spec
         working-directory: ${{ env.FOLDER }}

@@ -35,7 +35,7 @@ workflow:
     on_new_commit: none # a merge must not cancel a backup or a rebuild that waits
 
 .job:
-  image: python:3.11-bookworm
+  image: python:3.15-trixie
   timeout: 2 hours
   variables:
     RUNNER_SCRIPT_TIMEOUT: 110m # leaves time to keep the report

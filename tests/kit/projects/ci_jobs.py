@@ -158,7 +158,7 @@ class Runner:
 
     def _is_left_out(self, script: str) -> bool:
         """Without a wheel, the environment of the tests stands in for the one that a job installs."""
-        return not self.repository.has_wheel and bool(re.match(r"python3 -m venv|\.venv/bin/pip", script))
+        return not self.repository.has_wheel and bool(re.match(r"python[\d.]+ -m venv|\.venv/bin/pip", script))
 
     def _run(self, space: _Workspace, script: str, folder: str, env: Mapping[str, str]) -> int:
         file = space.root / "step.sh"
