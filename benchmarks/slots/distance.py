@@ -63,7 +63,8 @@ def cli_rate(binary: Path, keys: int, far: dict[str, str]) -> float:
     """Keys that the cli's rebalance moves in a second."""
     with moving.filled_cluster(binary, keys, 0) as (made, directory):
         library = directory / "far_connect.so"
-        subprocess.run(["cc", "-shared", "-fPIC", "-o", library, Path(__file__).with_name("far_connect.c")], check=True)
+        source = Path(__file__).with_name("far_connect.c")
+        subprocess.run(["cc", "-std=gnu23", "-shared", "-fPIC", "-o", library, source], check=True)
         name = f"{moving.product(binary)}-cli"
         cli = shutil.which(name, path=binary.parent) or name
         target = clusters.client(made.servers[6].port)

@@ -71,7 +71,7 @@ def restart_on_slow_host(*servers):
     if shutil.which("cc") is None:
         pytest.skip("cc is not installed")
     source, library = Path(__file__).parents[1] / "kit/failures/slow_host.c", servers[0].directory.parent / "slow.so"
-    subprocess.run(["cc", "-shared", "-fPIC", "-o", library, source], check=True, timeout=120)
+    subprocess.run(["cc", "-std=gnu23", "-shared", "-fPIC", "-o", library, source], check=True, timeout=120)
     for server in servers:
         server.kill()
         server.launcher = ("env", f"LD_PRELOAD={library}")

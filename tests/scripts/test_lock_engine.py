@@ -26,7 +26,7 @@ def debian(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Archive]:
     """Its lists have expired. Its server only tells its version."""
     server = tmp_path_factory.mktemp("server") / "server"
     server.with_suffix(".c").write_text(SERVER)
-    program("cc", "-o", server, server.with_suffix(".c"))
+    program("cc", "-std=gnu23", "-o", server, server.with_suffix(".c"))
     libraries = {f"usr/lib/{name}": path for name, path in libraries_of(server).items()}
     with archive_in(tmp_path_factory.mktemp("debian")) as archive:
         entries = []

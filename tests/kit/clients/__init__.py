@@ -100,7 +100,7 @@ def _java(lettuce: str) -> Language:
     def install(directory: Path) -> None:
         options = ("--batch-mode", "--quiet", f"-Dlettuce={lettuce}", "-DoutputDirectory=lib")
         _download(directory, "mvn", *options, "dependency:copy-dependencies")
-        _build(directory, "javac", "-cp", "lib/*", *classes)
+        _build(directory, "javac", "--release=25", "-cp", "lib/*", *classes)
 
     def command(directory: Path) -> list[str]:
         return [

@@ -38,7 +38,7 @@ def build_search(file: Path, version: int) -> Path:
 
 def _build(source: str, file: Path, values: Mapping[str, object]) -> Path:
     compiler = shutil.which("cc") or pytest.skip("no C compiler: install gcc")
-    options = ["-shared", "-fPIC", "-ffreestanding", "-nostdlib", "-fno-stack-protector"]
+    options = ["-std=gnu23", "-shared", "-fPIC", "-ffreestanding", "-nostdlib", "-fno-stack-protector"]
     options += [f"-D{macro}={value}" for macro, value in values.items()]
     file.parent.mkdir(parents=True, exist_ok=True)
     subprocess.run([compiler, *options, "-o", f"{file}.new", Path(__file__).with_name(source)], check=True, timeout=120)

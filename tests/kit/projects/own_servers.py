@@ -43,7 +43,7 @@ class OwnServers(Local):
         """Use a copy of the bundled server for which `fast_clock` works."""
         compiler = shutil.which("cc") or pytest.skip("no C compiler: install gcc")
         source, library = Path(__file__).parents[1] / "failures/fast_clock.c", self.directory / "clock.so"
-        options = ["-shared", "-fPIC", f'-DMARKS="{self.directory}"']
+        options = ["-std=gnu23", "-shared", "-fPIC", f'-DMARKS="{self.directory}"']
         subprocess.run([compiler, *options, "-o", library, source], check=True, timeout=120)
         program = self.directory / "bin/valkey-server"
         program.parent.mkdir()

@@ -58,7 +58,7 @@ def server(tmp_path_factory: pytest.TempPathFactory) -> Path:
     if not shutil.which("cc"):
         pytest.skip("no cc here: Debian package gcc")
     program = tmp_path_factory.mktemp("stand-in") / "redis-server"
-    subprocess.run(["cc", "-x", "c", "-o", program, "-"], input=SERVER, text=True, check=True)
+    subprocess.run(["cc", "-std=gnu23", "-x", "c", "-o", program, "-"], input=SERVER, text=True, check=True)
     return program
 
 
