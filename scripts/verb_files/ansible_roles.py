@@ -92,7 +92,7 @@ def _meta(command: Command) -> dict[str, object]:
         "author": AUTHOR,
         "description": role_of(command).title,
         "license": "Apache-2.0",
-        "min_ansible_version": "2.16",
+        "min_ansible_version": "2.22",
         "platforms": [{"name": "Debian", "versions": ["bookworm", "trixie"]}],
         "galaxy_tags": ["redis", "valkey", "cluster"],
     }

@@ -28,7 +28,7 @@ def needs(long: bool) -> Iterator[tuple[str, Callable[[], object]]]:
         yield f"{product} {series}", partial(releases.release_or_skip, product, series)
     for library in (*(clients.LIBRARIES if long else clients.IN_EVERY_RUN), *clients.JOB_QUEUES):
         yield library, partial(clients.program, library)
-    for name in other_ansibles.ANSIBLES if long else other_ansibles.IN_EVERY_RUN:
+    for name in other_ansibles.ANSIBLES if long else ():
         yield f"the {name} Ansible", partial(other_ansibles.installed, name)
     yield "Grafana's schema", grafana_schema
     if long:

@@ -18,6 +18,6 @@ def evaluation_failed(task: str, words: str) -> ApplyError:
 
 
 def what_is_undefined(words: str) -> str:
-    """The core of Ansible's error for an undefined variable. Older versions also quote the values that use it."""
+    """The core of Ansible's error for an undefined variable. The rest may quote values that use it."""
     found = re.search(r"'[\w.-]+' is undefined|has no attribute '[\w.-]+'", words)
     return found[0] if found else "a variable is undefined"

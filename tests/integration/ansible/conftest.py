@@ -1,12 +1,11 @@
 import pytest
 from tests.kit.projects import other_ansibles
-from tests.kit.projects.ansible_runs import BIN
 
 
 @pytest.fixture(scope="session")
 def bin_of(tmp_path_factory):
-    """Gives the `bin` of one of `other_ansibles.ANSIBLES`; for `locked`, that of `.venv`."""
-    made = {"locked": BIN}
+    """Gives the `bin` of one of `other_ansibles.ANSIBLES`."""
+    made = {}
 
     def find(name):
         if name not in made:

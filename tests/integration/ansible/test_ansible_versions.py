@@ -1,4 +1,7 @@
-"""The roles under the oldest and the newest ansible-core, and beside one that can't run them. All hosts are this machine."""
+"""The roles where they rely on Ansible's internals, and beside an Ansible that can't run them.
+
+All hosts are this machine.
+"""
 
 import json
 import re
@@ -8,15 +11,18 @@ from pathlib import Path
 
 import pytest
 import yaml
+from tests.kit.lab.common import run
 from tests.kit.projects import other_ansibles
 from tests.kit.projects.ansible_project import Project
+from tests.kit.projects.ansible_runs import BIN
 from tests.kit.projects.environments import CANARY, ROOT
 from tests.kit.projects.local_cluster import claimed
+
+from shardwright.adapters.ansible_inventory import read_inventory
 
 pytestmark = [pytest.mark.engine, pytest.mark.timeout(900)]
 long = pytest.mark.long
 DEPLOY = "shardwright.deploy.deploy"
-VERSIONS = ("oldest", "locked", "newest")
 
 
 @pytest.fixture
@@ -29,9 +35,8 @@ def printed(result):
     return result.out + result.err
 
 
-@pytest.mark.parametrize("version", ["oldest", pytest.param("newest", marks=long)])
-def test_a_deploy_takes_its_options_from_the_cluster_and_its_password_from_a_vault(local, bin_of, version):
-    project = Project(local, bin_of(version))
+def test_a_deploy_takes_its_options_from_the_cluster_and_its_password_from_a_vault(local):
+    project = Project(local, BIN)
     project.spec["security"] = {"password": "{{ vaulted }}"}
     project.spec["settings"] = {"hz": "{{ frequency }}", "timeout": "{{ nothing | default(omit) }}"}
     project.variables = {"frequency": 20, "shardwright_reports": "records", "login": "root"}
@@ -53,9 +58,8 @@ def test_a_deploy_takes_its_options_from_the_cluster_and_its_password_from_a_vau
 
 
 @long
-@pytest.mark.parametrize("version", VERSIONS)
-def test_a_failure_of_one_host_is_never_lost_however_the_role_is_called(local, bin_of, version):
-    project = Project(local, bin_of(version), hosts=3)
+def test_a_failure_of_one_host_is_never_lost_however_the_role_is_called(local):
+    project = Project(local, BIN, hosts=3)
     role, after = {"import_role": {"name": DEPLOY}}, {"debug": {"msg": "the play goes on"}}
     calls = [
         ({}, "h3"),
@@ -79,9 +83,8 @@ def test_a_failure_of_one_host_is_never_lost_however_the_role_is_called(local, b
 
 
 @long
-@pytest.mark.parametrize("version", ["oldest", "newest"])
-def test_the_roles_deploy_in_parts_and_the_lookup_works(local, bin_of, version):
-    project = Project(local, bin_of(version))
+def test_the_roles_deploy_in_parts_and_the_lookup_works(local):
+    project = Project(local, BIN)
     roles = [f"shardwright.deploy.{role}" for role in ("storage", "host", "cluster")]
     ports = "lookup('shardwright.deploy.blueprint', 'h1').instances | map(attribute='endpoint.port') | list"
     after = {"assert": {"that": [f"{ports} == [{local.ports[0]}]"]}, "when": "'cache' in group_names"}
@@ -93,8 +96,8 @@ def test_the_roles_deploy_in_parts_and_the_lookup_works(local, bin_of, version):
 
 @long
 def test_mitogen_is_told_to_use_linear_and_that_works(local, bin_of):
-    project = Project(local, bin_of("oldest"))
-    _, packages = other_ansibles.installed("oldest")
+    project = Project(local, bin_of("extended"))
+    _, packages = other_ansibles.installed("extended")
     mitogen = {
         "ANSIBLE_STRATEGY_PLUGINS": str(packages / "ansible_mitogen/plugins/strategy"),
         "ANSIBLE_STRATEGY": "mitogen_linear",
@@ -107,9 +110,8 @@ def test_mitogen_is_told_to_use_linear_and_that_works(local, bin_of):
 
 
 @long
-@pytest.mark.parametrize("version", VERSIONS)
-def test_an_address_from_a_fact_that_a_limit_leaves_ungathered_names_its_host(local, bin_of, version):
-    project = Project(local, bin_of(version), hosts=3)
+def test_an_address_from_a_fact_that_a_limit_leaves_ungathered_names_its_host(local):
+    project = Project(local, BIN, hosts=3)
     project.hosts["h3"]["shardwright_address"] = "{{ ansible_facts.default_ipv4.address }}"
     done = project.play({"roles": [DEPLOY]}, "--limit", "h1")
     assert done.code == 2, done
@@ -119,8 +121,8 @@ def test_an_address_from_a_fact_that_a_limit_leaves_ungathered_names_its_host(lo
 
 
 @long
-def test_the_command_line_has_no_facts_and_says_which_host_needs_one(local, bin_of):
-    project = Project(local, bin_of("locked"))
+def test_the_command_line_has_no_facts_and_says_which_host_needs_one(local):
+    project = Project(local, BIN)
     project.hosts["h1"]["shardwright_address"] = "{{ ansible_facts.default_ipv4.address }}"
     project.write({})
     (local.directory / "cache.yml").write_text(json.dumps(project.spec))
@@ -131,17 +133,48 @@ def test_the_command_line_has_no_facts_and_says_which_host_needs_one(local, bin_
 
 @long
 @pytest.mark.parametrize(
-    ("version", "cause"), [("unsupported", "ansible-core 2.14.18"), ("separate", "shardwright is not installed there")]
+    ("which", "cause"),
+    [
+        ("unsupported", "this is ansible-core 2.14.18"),
+        ("old-python", "runs on Python 3.13"),
+        ("separate", "shardwright is not installed there"),
+    ],
 )
-def test_an_ansible_that_cannot_run_the_roles_says_how_to_keep_it(local, bin_of, version, cause):
-    project = Project(local, bin_of(version))
+def test_an_ansible_that_cannot_run_the_roles_says_how_to_keep_it(local, bin_of, which, cause):
+    project = Project(local, bin_of(which))
     by_role = project.play({"roles": [DEPLOY]})
     by_inventory = project.run("ansible-playbook", "-i", "cluster.yml", "shardwright.deploy.site")
     for refused in (by_role, by_inventory):
         assert refused.code == 2, refused
         assert printed(refused).count(cause) == 1, refused
-        assert "python3 -m venv ~/shardwright" in printed(refused)
+        assert "python3.15 -m venv ~/shardwright" in printed(refused)
         assert "shardwright explain ansible" in printed(refused)
+        assert "Traceback" not in printed(refused)
+    for lookup in ("blueprint", "connect", "exports"):
+        refused = project.play(
+            {"tasks": [{"debug": {"msg": f"{{{{ lookup('shardwright.deploy.{lookup}', 'h1') }}}}"}}]}
+        )
+        assert cause in printed(refused), refused
+
+
+@long
+def test_the_hosts_of_an_inventory_are_read_with_an_old_ansible_on_the_path(bin_of, tmp_path, monkeypatch):
+    programs = bin_of("unsupported")
+    monkeypatch.setattr(sys, "executable", str(tmp_path / "python"))  # no Ansible is beside it
+    monkeypatch.setenv("PATH", str(programs), prepend=":")
+    monkeypatch.setenv("LC_ALL", "C.UTF-8")
+    monkeypatch.chdir(tmp_path)
+    Path("key").write_text("the key of the vault")
+    Path("ansible.cfg").write_text("[defaults]\nremote_user = deploy\nvault_password_file = key\n")
+    vaulted = run(programs / "ansible-vault", "encrypt_string", "192.0.2.12").stdout
+    Path("hosts.yml").write_text(
+        "cache:\n  vars: {network: 192.0.2}\n  hosts:\n"
+        "    h1: {ansible_host: '{{ network }}.11', shardwright_zone: !unsafe a}\n"
+        f"    h2:\n      ansible_host: {vaulted}\n"
+    )
+    first, second = read_inventory("hosts.yml", "cache")
+    assert (first.address, first.zone, second.address) == ("192.0.2.11", "a", "192.0.2.12")
+    assert first.ssh == {"user": "deploy"}
 
 
 def under_ansible_runner(project, runner):
@@ -165,7 +198,7 @@ def test_the_manuals_task_deploys_under_an_old_ansible_and_under_ansible_runner(
     assert (first := project.play(play)).code == 0, first
     assert first.hosts_with("changed") == ["localhost"]
     assert project.server().ping()
-    again, events = under_ansible_runner(project, bin_of("unsupported"))
+    again, events = under_ansible_runner(project, bin_of("extended"))
     assert again.code == 0, again
     (result,) = [event["event_data"]["res"] for event in events if event["event"] == "runner_on_ok"]
     assert result["changed"] is False
@@ -174,15 +207,15 @@ def test_the_manuals_task_deploys_under_an_old_ansible_and_under_ansible_runner(
 
 @long
 def test_the_roles_work_under_ansible_runner_whose_events_keep_the_whole_error(local, bin_of):
-    project = Project(local, bin_of("oldest"))
+    project = Project(local, BIN)
     project.write({"roles": [DEPLOY]})
-    done, _ = under_ansible_runner(project, bin_of("unsupported"))
+    done, _ = under_ansible_runner(project, bin_of("extended"))
     assert done.code == 0, done
     assert project.server().ping()
 
     project.spec["settings"] = {"maxmemory": "1kb"}
     project.write({"roles": [DEPLOY]})
-    _, events = under_ansible_runner(project, bin_of("unsupported"))
+    _, events = under_ansible_runner(project, bin_of("extended"))
     (failure,) = [event["event_data"] for event in events if event["event"] == "runner_on_failed"]
     assert failure["host"] == "h1"
     assert "maxmemory" in failure["res"]["msg"]

@@ -1,4 +1,4 @@
-"""Each real host gets its own result, under the oldest, the locked and the newest ansible-core, over ssh and become."""
+"""Each real host gets its own result, over ssh and become."""
 
 import json
 
@@ -7,7 +7,6 @@ from tests.kit.projects.ansible_runs import Played
 from tests.kit.projects.environments import client
 
 pytestmark = [pytest.mark.lab, pytest.mark.long, pytest.mark.timeout(900)]
-VERSIONS = ("oldest", "locked", "newest")
 SPEC = {
     "name": "trial",
     "engine": "bundled",
@@ -27,7 +26,7 @@ PLAY = {
 }
 
 
-def test_the_recap_marks_the_host_that_is_off_or_changed_and_an_error_is_printed_once(lab, bin_of, tmp_path):
+def test_the_recap_marks_the_host_that_is_off_or_changed_and_an_error_is_printed_once(lab, tmp_path):
     hosts = lab.fresh(3)
     project = Played(tmp_path, "")
     login = {
@@ -38,35 +37,32 @@ def test_the_recap_marks_the_host_that_is_off_or_changed_and_an_error_is_printed
     }
     (tmp_path / "site.yml").write_text(json.dumps([PLAY]))
 
-    def play(version, *options, spec=SPEC):
+    def play(*options, spec=SPEC):
         members = {host.name: {"ansible_host": host.address} for host in hosts}
         inventory = {"cache": {"hosts": members, "vars": login | {"shardwright_spec": spec}}}
         (tmp_path / "hosts.yml").write_text(json.dumps(inventory))
-        project.bin = bin_of(version)
         return project.ansible(str(project.bin / "ansible-playbook"), "-i", "hosts.yml", "site.yml", *options)
 
     lab.stop("h3")
-    for version in VERSIONS:
-        off = play(version)
-        assert off.code != 0, off
-        assert off.hosts_with("unreachable") == ["h3"], off
-        assert off.hosts_with("failed") == []
-        assert (off.out + off.err).count("check that the host is up") == 1, off
-        assert "the play goes on" not in off.out
+    off = play()
+    assert off.code != 0, off
+    assert off.hosts_with("unreachable") == ["h3"], off
+    assert off.hosts_with("failed") == []
+    assert (off.out + off.err).count("check that the host is up") == 1, off
+    assert "the play goes on" not in off.out
 
     lab.start("h3")
-    assert (first := play("oldest")).code == 0, first
+    assert (first := play()).code == 0, first
     assert first.hosts_with("changed") == ["h1", "h2", "h3"]
     assert client(hosts[2].address, 6379).cluster("info")["cluster_slots_ok"] == "16384"
 
-    for version in VERSIONS:
-        hosts[1].exec("echo '# by hand' >>/etc/sysctl.d/0-shardwright-trial.conf")
-        repaired = play(version, "--diff")
-        assert repaired.hosts_with("changed") == ["h2"], repaired
-        assert repaired.out.count("-# by hand") == 1
+    hosts[1].exec("echo '# by hand' >>/etc/sysctl.d/0-shardwright-trial.conf")
+    repaired = play("--diff")
+    assert repaired.hosts_with("changed") == ["h2"], repaired
+    assert repaired.out.count("-# by hand") == 1
 
-        refused = play(version, spec=SPEC | {"settings": {"maxmemory": "1mb"}})
-        assert refused.code == 2, refused
-        assert refused.hosts_with("failed") == ["h1", "h2", "h3"], refused
-        assert (refused.out + refused.err).count("shardwright_allow=") == 1, refused
-        assert "the play goes on" not in refused.out
+    refused = play(spec=SPEC | {"settings": {"maxmemory": "1mb"}})
+    assert refused.code == 2, refused
+    assert refused.hosts_with("failed") == ["h1", "h2", "h3"], refused
+    assert (refused.out + refused.err).count("shardwright_allow=") == 1, refused
+    assert "the play goes on" not in refused.out

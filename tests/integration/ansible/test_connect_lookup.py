@@ -7,11 +7,11 @@ import pytest
 import redis
 from tests.kit.projects.ansible_project import role
 from tests.kit.projects.ansible_repository import GROUP_VARS, PASSWORD, VAULT, Repository
+from tests.kit.projects.ansible_runs import BIN
 from tests.kit.projects.environments import ROOT
 from tests.kit.projects.local_cluster import claimed
 
 long = pytest.mark.long
-VERSIONS = ["locked", pytest.param("oldest", marks=long), pytest.param("newest", marks=long)]
 DEPLOY = {"hosts": "cache", "tasks": [role("deploy", tags="cache")]}
 
 
@@ -33,10 +33,9 @@ def fields(repository, plays, options=""):
     return json.loads((repository.directory / "app.json").read_text())
 
 
-@pytest.mark.parametrize("version", VERSIONS)
 @pytest.mark.parametrize("options", ["--limit web", pytest.param("--tags app", marks=long)])
-def test_it_needs_neither_the_servers_nor_the_vault(local, bin_of, version, options):
-    repository = Repository(local, bin_of(version))
+def test_it_needs_neither_the_servers_nor_the_vault(local, options):
+    repository = Repository(local, BIN)
     secret = repository.shell(f"ansible-vault encrypt_string {VAULT} --name vault_cache_password {PASSWORD}").out
     repository.write(f"{GROUP_VARS}/cache/vault.yml", secret)
     repository.spec["security"] = {"password": "{{ cache_password }}"}
@@ -68,9 +67,8 @@ def test_the_manuals_play_gives_a_url_that_logs_in(local):
 
 
 @long
-@pytest.mark.parametrize("version", ["oldest", "locked"])
-def test_it_sees_the_plays_variables_as_a_role_does(local, bin_of, version):
-    repository = Repository(local, bin_of(version))
+def test_it_sees_the_plays_variables_as_a_role_does(local):
+    repository = Repository(local, BIN)
     repository.spec["users"] = {"shop": {"role": "app", "password": {"env": "SHOP_PASSWORD"}}}
     repository.variables["shop_password"] = "a-mere-default-0123456789abcdef0123456789"
     repository.write(f"{GROUP_VARS}/all.yml", {"shardwright_spec": repository.spec})

@@ -13,6 +13,7 @@ import redis
 from tests.kit.processes import is_ours
 from tests.kit.projects.ansible_project import LOCAL, role
 from tests.kit.projects.ansible_repository import GROUP_VARS, INVENTORY, PASSWORD, VAULT, Repository, commands_in
+from tests.kit.projects.ansible_runs import BIN
 from tests.kit.projects.certificates import Authority, served_certificate
 from tests.kit.projects.environments import watched_arguments
 from tests.kit.projects.local_cluster import claimed
@@ -92,9 +93,8 @@ def refusal(done, code):
     return done.err
 
 
-@pytest.mark.parametrize("version", ["locked", pytest.param("oldest", marks=long), pytest.param("newest", marks=long)])
-def test_an_incident_needs_no_second_spec_and_no_exported_secret(local, bin_of, version):
-    repository = Repository(local, bin_of(version))
+def test_an_incident_needs_no_second_spec_and_no_exported_secret(local):
+    repository = Repository(local, BIN)
     repository.lock_up()
     hint = deploy_hint(repository, options=VAULT)
     with watched_arguments(PASSWORD) as seen:
@@ -241,9 +241,8 @@ class TestChoosing:
 
 
 @long
-@pytest.mark.parametrize("version", ["oldest", "locked"])
-def test_what_only_a_play_knows_is_named(local, bin_of, version):
-    repository = Repository(local, bin_of(version))
+def test_what_only_a_play_knows_is_named(local):
+    repository = Repository(local, BIN)
     error = refusal(repository.command("status"), "ansible-variable-undefined")
     assert "cache_password of cache-1" in error
     assert "'vault_cache_password' is undefined" in error
@@ -278,9 +277,8 @@ def test_what_only_a_play_knows_is_named(local, bin_of, version):
 
 @long
 class TestPastedHints:
-    @pytest.mark.parametrize("version", ["oldest", "locked"])
-    def test_with_vars_files_and_group_vars_beside_a_playbook(self, local, bin_of, version):
-        repository = Repository(local, bin_of(version))
+    def test_with_vars_files_and_group_vars_beside_a_playbook(self, local):
+        repository = Repository(local, BIN)
         repository.write("playbooks/group_vars/cache.yml", {"cache_name": repository.variables.pop("cache_name")})
         repository.save()
         repository.lock_up("playbooks/vars/secrets.yml")

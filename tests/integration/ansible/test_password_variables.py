@@ -3,12 +3,12 @@
 import pytest
 import redis
 from tests.kit.projects.ansible_project import Project, role
+from tests.kit.projects.ansible_runs import BIN
 from tests.kit.projects.environments import CANARY, logs_in
 from tests.kit.projects.local_cluster import claimed
 
 pytestmark = [pytest.mark.engine, pytest.mark.timeout(1500)]
 long = pytest.mark.long
-VERSIONS = ("oldest", "locked", "newest")
 REAL, DEFAULT = "real-0123456789abcdef0123456789abcdef", "default-0123456789abcdef0123456789abcdef"
 
 
@@ -31,18 +31,16 @@ def with_default_password(local, programs):
 
 
 @long
-@pytest.mark.parametrize("version", ["oldest", "locked", "newest"])
-def test_the_servers_get_the_password_of_their_own_group(local, bin_of, version):
-    project = with_default_password(local, bin_of(version))
+def test_the_servers_get_the_password_of_their_own_group(local):
+    project = with_default_password(local, BIN)
     assert (done := project.play({"tasks": [role("deploy")]})).code == 0, done
     assert accepts(local, REAL)
     assert not accepts(local, DEFAULT)
 
 
 @long
-@pytest.mark.parametrize("version", VERSIONS)
-def test_servers_that_have_got_the_default_take_the_real_password_as_the_hint_says(local, bin_of, version):
-    project = with_default_password(local, bin_of(version))
+def test_servers_that_have_got_the_default_take_the_real_password_as_the_hint_says(local):
+    project = with_default_password(local, BIN)
     deploy = {"tasks": [role("deploy")]}
     contradicted = project.play(deploy, CACHE_PASSWORD=CANARY)
     assert "cache_password of h1 and CACHE_PASSWORD in the environment" in contradicted.out, contradicted
@@ -59,10 +57,9 @@ def test_servers_that_have_got_the_default_take_the_real_password_as_the_hint_sa
 
 
 @long
-@pytest.mark.parametrize("version", VERSIONS)
 @pytest.mark.parametrize("way", ["spec", "environment"])
-def test_a_password_in_a_template_for_all_hosts_is_that_of_the_clusters_hosts(local, bin_of, version, way):
-    project = with_default_password(local, bin_of(version))
+def test_a_password_in_a_template_for_all_hosts_is_that_of_the_clusters_hosts(local, way):
+    project = with_default_password(local, BIN)
     deploy = {"tasks": [role("deploy")]}
     if way == "spec":
         project.spec["security"] = {"password": "{{ cache_password }}"}

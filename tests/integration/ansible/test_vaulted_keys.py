@@ -15,7 +15,6 @@ from tests.kit.projects.local_cluster import claimed
 
 pytestmark = [pytest.mark.engine, pytest.mark.timeout(1500)]
 long = pytest.mark.long
-VERSIONS = ("oldest", "locked", "newest")
 DEPLOY = {"tasks": [role("deploy")]}
 VAULT = ("--vault-password-file", "vault-password")
 
@@ -59,9 +58,8 @@ def second_line(path):
 
 
 @pytest.mark.covers("`verify` by Ansible")
-@pytest.mark.parametrize("version", [pytest.param("oldest", marks=long), "locked", pytest.param("newest", marks=long)])
-def test_encrypted_files_are_deployed_and_verified(local, bin_of, version, authority):
-    project = Project(local, bin_of(version))
+def test_encrypted_files_are_deployed_and_verified(local, authority):
+    project = Project(local, BIN)
     cert, key = authority.leaf("h1", "127.0.0.1")
     encrypt(project, {f"certs/{path.name}": path.read_text() for path in (authority.cert, cert, key)})
     project.spec["tls"] = {"ca": "certs/ca.crt", "cert": "certs/{host}.crt", "key": "certs/{host}.key"}
@@ -101,9 +99,8 @@ def test_the_text_of_variables_is_deployed_in_parts_and_is_in_no_backup(local, a
 
 
 @long
-@pytest.mark.parametrize("version", VERSIONS)
-def test_each_host_has_the_text_of_its_own_variables_also_outside_a_limit(local, bin_of, version, authority):
-    project = Project(local, bin_of(version), hosts=3)
+def test_each_host_has_the_text_of_its_own_variables_also_outside_a_limit(local, authority):
+    project = Project(local, BIN, hosts=3)
     with_texts(project, authority)
     (local.directory / "host_vars/h3.yml").write_bytes((local.directory / "host_vars/h2.yml").read_bytes())
     done = play(project, DEPLOY, "--check", "--limit", "h1")

@@ -17,7 +17,6 @@ from tests.kit.waiting import wait_for
 
 pytestmark = [pytest.mark.engine, pytest.mark.timeout(1500)]
 long = pytest.mark.long
-VERSIONS = ("oldest", "locked", "newest")
 DEPLOY = {"tasks": [role("deploy")]}
 
 JSON_CALLBACK = """\
@@ -54,9 +53,8 @@ def on_one_line(done):
 
 
 @long
-@pytest.mark.parametrize("version", ["oldest", "locked", "newest"])
-def test_stdout_is_the_callbacks_and_stderr_says_what_no_role_does(local, bin_of, version):
-    project = Project(local, bin_of(version))
+def test_stdout_is_the_callbacks_and_stderr_says_what_no_role_does(local):
+    project = Project(local, BIN)
     project.spec |= {"backup": {"to": "/backups", "schedule": "hourly"}, "settings": {"daemonize": "yes"}}
     (local.directory / "callback_plugins").mkdir()
     (local.directory / "callback_plugins/as_json.py").write_text(JSON_CALLBACK)
@@ -135,9 +133,8 @@ def test_a_host_with_its_own_maxmemory_is_led_to_a_share(local):
 
 
 @long
-@pytest.mark.parametrize("version", VERSIONS)
-def test_the_manuals_play_gives_each_host_its_own_server(local, bin_of, version):
-    project = Project(local, bin_of(version))
+def test_the_manuals_play_gives_each_host_its_own_server(local):
+    project = Project(local, BIN)
     (play,) = yaml.safe_load(
         re.search(r"```yaml\n(.*?)```", local.shardwright("explain", "each-host").out, re.DOTALL)[1]
     )
@@ -173,7 +170,7 @@ def test_a_collection_of_another_version_is_refused(local):
 @long
 def test_a_collection_that_compares_no_versions_is_refused_by_the_package(local):
     project, copy = with_own_collection(local)
-    requirements = 'CODE, MISSING, VERSION, has_default_callback = "", "", (2, 19), lambda: True\n'
+    requirements = 'CODE, MISSING, has_default_callback = "", "", lambda: True\n'
     (copy / "plugins/plugin_utils/requirements.py").write_text(requirements)
     done = project.play(DEPLOY)
     assert "is older than the Python package" in done.out, done
@@ -181,9 +178,9 @@ def test_a_collection_that_compares_no_versions_is_refused_by_the_package(local)
 
 
 @long
-@pytest.mark.parametrize(("version", "name"), [*((version, "SIGINT") for version in VERSIONS), ("locked", "SIGTERM")])
-def test_an_interrupted_restart_has_a_report_and_a_line_in_the_ledger(local, bin_of, version, name):
-    project = Project(local, bin_of(version))
+@pytest.mark.parametrize("name", ["SIGINT", "SIGTERM"])
+def test_an_interrupted_restart_has_a_report_and_a_line_in_the_ledger(local, name):
+    project = Project(local, BIN)
     project.hosts["h1"]["shardwright_ports"] = local.ports
     project.spec |= {"mode": "cluster", "spread": "none", "bus_offset": 10}
     assert (done := project.play(DEPLOY)).code == 0, done

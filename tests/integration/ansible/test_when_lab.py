@@ -5,16 +5,15 @@ import json
 import pytest
 from tests.kit.projects.ansible_fleet import DECOMMISSION, Fleet
 from tests.kit.projects.ansible_project import role
+from tests.kit.projects.ansible_runs import BIN
 
 pytestmark = [pytest.mark.lab, pytest.mark.timeout(1500)]
 long = pytest.mark.long
-VERSIONS = ("oldest", "locked", "newest")
 FIRST = "inventory_hostname == ansible_play_hosts[0]"
 
 
-@pytest.mark.parametrize("version", ["locked", pytest.param("oldest", marks=long), pytest.param("newest", marks=long)])
-def test_a_condition_removes_only_its_host_and_run_once_the_rest(lab, tmp_path, bin_of, version):
-    fleet = Fleet(lab, tmp_path, bin_of(version))
+def test_a_condition_removes_only_its_host_and_run_once_the_rest(lab, tmp_path):
+    fleet = Fleet(lab, tmp_path, BIN)
     before = fleet.run_ids()
     # The web server's connection is `local`, and this machine has no deployment: it would differ from the spec.
     fleet.play(role("drift"), hosts="all")
@@ -29,9 +28,8 @@ def test_a_condition_removes_only_its_host_and_run_once_the_rest(lab, tmp_path, 
 
 
 @long
-@pytest.mark.parametrize("version", VERSIONS)
-def test_a_condition_chooses_hosts_or_is_refused_and_run_once_means_all(lab, tmp_path, bin_of, version):
-    fleet = Fleet(lab, tmp_path, bin_of(version))
+def test_a_condition_chooses_hosts_or_is_refused_and_run_once_means_all(lab, tmp_path):
+    fleet = Fleet(lab, tmp_path, BIN)
     before = fleet.run_ids()
     (tmp_path / "once.yml").write_text(json.dumps([role("remove", run_once=True)]))
     confirmed_by_one = {"shardwright_delete_data": "{{ confirmation | default('') }}"}
@@ -79,9 +77,9 @@ def test_a_condition_chooses_hosts_or_is_refused_and_run_once_means_all(lab, tmp
 
 
 @long
-def test_the_role_storage_changes_a_used_mount_on_the_hosts_that_need_it(lab, tmp_path, bin_of):
+def test_the_role_storage_changes_a_used_mount_on_the_hosts_that_need_it(lab, tmp_path):
     mount = {"target": "/var/lib/shardwright", "source": "tmpfs", "fstype": "tmpfs", "options": ["size=300m"]}
-    fleet = Fleet(lab, tmp_path, bin_of("locked"), mounts=[mount])
+    fleet = Fleet(lab, tmp_path, BIN, mounts=[mount])
     mount["options"] = ["size=400m"]
 
     first = fleet.play(role("storage", when=DECOMMISSION))

@@ -1,8 +1,8 @@
-"""Other versions of ansible-core than that of `.venv`, each in an environment of its own.
+"""Other installations of ansible-core than that of `.venv`, each in an environment of its own.
 
 The packages are installed once, in the user's cache. An environment only points at them, and at this checkout.
 
-    python -m tests.kit.projects.other_ansibles oldest DIRECTORY    # prints a value for SHARDWRIGHT_TEST_ANSIBLE
+    python -m tests.kit.projects.other_ansibles NAME DIRECTORY    # prints a value for SHARDWRIGHT_TEST_ANSIBLE
 """
 
 from __future__ import annotations
@@ -11,7 +11,6 @@ import hashlib
 import shutil
 import sys
 import sysconfig
-import tomllib
 from dataclasses import dataclass
 from importlib import metadata
 from pathlib import Path
@@ -22,7 +21,6 @@ from tests.kit.lab.common import Unavailable, locked, run
 ROOT = Path(__file__).parents[3]
 INSTALL_LIMIT = 900
 PROGRAMS = {"ansible": "adhoc", **{f"ansible-{name}": name for name in ("config", "inventory", "playbook", "vault")}}
-_DEPENDENCIES = tuple(tomllib.loads((ROOT / "pyproject.toml").read_text())["project"]["dependencies"])
 
 
 @dataclass(frozen=True)
@@ -38,13 +36,14 @@ class Ansible:
 
 
 ANSIBLES = {
-    "oldest": Ansible(("--no-deps", "ansible-core==2.16.1", "mitogen==0.3.54")),
-    "newest": Ansible(("ansible-core==2.22.1", *_DEPENDENCIES), python="3.13"),
-    # As on Debian 12 and RHEL 9. AWX starts its jobs through ansible-runner.
-    "unsupported": Ansible(("ansible-core==2.14.18", "ansible-runner==2.4.3"), has_shardwright=False),
-    "separate": Ansible(("ansible-core==2.18.19",), has_shardwright=False),
+    # AWX starts its jobs through ansible-runner.
+    "extended": Ansible(("mitogen==0.3.54", "ansible-runner==2.4.3")),
+    # As on RHEL 9. Debian 12 has this release, too.
+    "unsupported": Ansible(("ansible-core==2.14.18",), python="3.9", has_shardwright=False),
+    # An editable install from before the checkout needed a newer Python.
+    "old-python": Ansible(("ansible-core==2.22.1",), python="3.13"),
+    "separate": Ansible(("ansible-core==2.22.1",), has_shardwright=False),
 }
-IN_EVERY_RUN = ("oldest",)
 
 
 def installed(name: str) -> tuple[Path, Path]:

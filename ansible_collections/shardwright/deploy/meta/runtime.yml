@@ -1,2 +1,2 @@
 ---
-requires_ansible: ">=2.16.1,<2.23"
+requires_ansible: ">=2.22.0,<2.23"

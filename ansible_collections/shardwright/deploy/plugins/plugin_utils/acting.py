@@ -23,7 +23,6 @@ if not MISSING:
         is_for_people,
         is_new_error,
         printed_once,
-        written_arguments,
     )
 
     from shardwright.frontends.ansible import (
@@ -102,7 +101,7 @@ class Acting(Action):
 
     def result(self):
         """The result of the task. That of a role's task is `run`, which the role's next tasks give to the hosts."""
-        self.written = written_arguments(self._task)
+        self.written = self._task.args  # see `finalize_task_arg`
         self.play = RunningPlay(self, self.variables)
         self.play.end_with_play()
         self.found, self.sources = None, {}
@@ -111,7 +110,7 @@ class Acting(Action):
         unreachable = self._task.any_errors_fatal or not self._task.run_once
         with ending_in_order():
             whole = results.run_task(self.work, unreachable=unreachable)
-        # Only a failure under run_once sends all hosts to the user's `rescue`, in every version of Ansible.
+        # Only a failure under run_once sends all hosts to the user's `rescue`.
         if not reporting or whole.get("skipped") or (whole.get("failed") and has_rescue(self._task)):
             return whole
         # A spec with mistakes names no hosts. Those that have it stand in.
@@ -137,7 +136,7 @@ class Acting(Action):
         including = []
         for host in self.play.hosts:
             result = self.play.written(host, variable)
-            # In ansible-core 2.22, an include's result has no key of its own. All of ours have one of these.
+            # An include's result has no key of its own. All of ours have one of these.
             if isinstance(result, Mapping) and not result.get("skipped") and result.keys().isdisjoint(("steps", "msg")):
                 including.append(host)
         return including

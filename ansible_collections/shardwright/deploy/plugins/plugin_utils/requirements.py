@@ -3,6 +3,7 @@
 
 from __future__ import annotations
 
+import platform
 import sys
 from importlib import metadata
 from importlib.util import find_spec
@@ -12,15 +13,17 @@ import yaml
 from ansible import constants
 from ansible.release import __version__
 
-OLDEST = (2, 16, 1)
-"""The first ansible-core that gives an action its arguments as they are written."""
+OLDEST = (2, 22)
+"""The first ansible-core that supports `PYTHON`."""
+PYTHON = (3, 15)
+"""What the package needs. An older one may find it all the same, in a checkout, but can't compile it."""
 CODE = "shardwright-missing"
 VERSION = tuple(int(part) for part in __version__.split(".")[:3] if part.isdigit())
 COLLECTION = Path(__file__).resolve().parents[2]
 
 _WAYS = """\
-  hint: leave this Ansible as it is. Make an environment with Python 3.11 or newer, from shardwright's checkout or wheel:
-      python3 -m venv ~/shardwright && ~/shardwright/bin/pip install '.[ansible]'
+  hint: leave this Ansible as it is. Make an environment with Python 3.15 or newer, from shardwright's checkout or wheel:
+      python3.15 -m venv ~/shardwright && ~/shardwright/bin/pip install '.[ansible]'
     Then either:
     - run the same playbook and inventory with  ~/shardwright/bin/ansible-playbook
     - or, as under AWX, let a task on localhost run  ~/shardwright/bin/shardwright deploy SPEC.yml --inventory INVENTORY
@@ -34,7 +37,10 @@ def has_default_callback():
 
 def _obstacle():
     if VERSION < OLDEST:
-        return f"this is ansible-core {__version__}, but the collection needs {'.'.join(map(str, OLDEST))} or newer"
+        return f"this is ansible-core {__version__}, but the collection needs {OLDEST[0]}.{OLDEST[1]} or newer"
+    if sys.version_info < PYTHON:
+        found = f"ansible-core {__version__} runs on Python {platform.python_version()}"
+        return f"{found}, but shardwright needs {PYTHON[0]}.{PYTHON[1]} or newer"
     if find_spec("shardwright") is None:
         return f"ansible-core {__version__} runs in {sys.executable}, and shardwright is not installed there"
     return ""

@@ -19,15 +19,14 @@ from contextlib import suppress
 from functools import cached_property, partial
 from pathlib import Path
 
-from ansible import constants, errors
-from ansible.errors import AnsibleActionFail, AnsibleError, AnsibleUndefinedVariable
+from ansible import constants
+from ansible.errors import AnsibleActionFail, AnsibleError, AnsibleUndefinedVariable, AnsibleValueOmittedError
 from ansible.executor.task_executor import TaskExecutor
 from ansible.module_utils.parsing.convert_bool import boolean
-from ansible.playbook.conditional import Conditional
 from ansible.plugins.loader import connection_loader
 from ansible.template import Templar
 from ansible.utils.display import Display
-from ansible_collections.shardwright.deploy.plugins.plugin_utils.requirements import VERSION, has_default_callback
+from ansible_collections.shardwright.deploy.plugins.plugin_utils.requirements import has_default_callback
 
 from shardwright.adapters.ansible_config import SETTINGS, login_of
 from shardwright.frontends.ansible.play import NoConnection, undefined_variable
@@ -35,16 +34,6 @@ from shardwright.report.output import shown
 from shardwright.spec.inventory import Inventory, InventoryHost, Tool
 
 _LOGIN_KEYWORDS = ("connection", "port", "remote_user", "become", "become_method", "become_user", "become_flags")
-_HAS_TEMPLATE_ENGINE = VERSION >= (2, 19)
-"""That release has replaced the templating, `omit`, and the way in which errors are printed."""
-_OMITTED = getattr(errors, "AnsibleValueOmittedError", ())
-
-
-def written_arguments(task):
-    """The arguments of a task before they are templated, with those of `module_defaults`."""
-    if _HAS_TEMPLATE_ENGINE:
-        return task.args  # see `Acting.finalize_task_arg`
-    return task.args | {name: value for name, value in task.untemplated_args.items() if name != "_variable_params"}
 
 
 def _parents(task):
@@ -88,23 +77,9 @@ class _Failure(AnsibleActionFail):
 
 def printed_once(result):
     """Return or raise this failed result."""
-    if _HAS_TEMPLATE_ENGINE and result.get("failed"):
+    if result.get("failed"):
         raise _Failure(result["msg"], result=result)
     return result
-
-
-def _engine(templar):
-    """What Ansible's executor takes as a templar."""
-    return templar._engine if _HAS_TEMPLATE_ENGINE else templar
-
-
-def _without(value, omit):
-    """The value without the placeholder that `omit` is up to ansible-core 2.18; None if it is only that."""
-    if isinstance(value, dict):
-        return {key: _without(item, omit) for key, item in value.items() if item != omit}
-    if isinstance(value, list):
-        return [_without(item, omit) for item in value if item != omit]
-    return None if value == omit else value
 
 
 def plain(value):
@@ -197,10 +172,9 @@ class PlayVariables:
         """The value with the variables of this host; None for `omit`."""
         with self._guard:
             try:
-                templated = plain(self._templar(host).template(value))
-            except _OMITTED:
+                return plain(self._templar(host).template(value))
+            except AnsibleValueOmittedError:
                 return None
-        return templated if _HAS_TEMPLATE_ENGINE else _without(templated, self._own["omit"])
 
     def _environments(self):
         return self._own.get("environment") or ()
@@ -236,10 +210,9 @@ class _Lazy(Mapping):
 
 
 class _Connector(TaskExecutor):
-    """The part of Ansible's executor that sets up a connection. Its constructor differs between versions."""
+    """The part of Ansible's executor that sets up a connection."""
 
-    _task = None  # since ansible-core 2.21 a property, which would give the running task instead of our copy
-    _new_stdin = None  # up to ansible-core 2.18, connections get it, but don't use it
+    _task = None  # in place of a property, which would give the running task instead of our copy
 
     def __init__(self, task, context, plugins):
         self._task, self._play_context, self._shared_loader_obj = task, context, plugins
@@ -247,8 +220,8 @@ class _Connector(TaskExecutor):
     def connect(self, variables, templar):
         """A connection with the options and the become plugin that these variables of a host ask for."""
         kind = templar.template(variables.get("ansible_connection")) or self._task.connection
-        self._connection = self._get_connection(variables, _engine(templar), kind)
-        self._set_connection_options(variables, _engine(templar))
+        self._connection = self._get_connection(variables, templar._engine, kind)
+        self._set_connection_options(variables, templar._engine)
         return self._connection
 
 
@@ -352,11 +325,7 @@ class RunningPlay(PlayVariables):
     def _is_true(self, host, condition):
         templar = self._templar(host)
         try:
-            if _HAS_TEMPLATE_ENGINE:
-                return templar.evaluate_conditional(condition)
-            conditional = Conditional(self._loader)
-            conditional.when = [condition]
-            return conditional.evaluate_conditional(templar, self._variables(host))
+            return templar.evaluate_conditional(condition)
         except AnsibleError:
             return False  # usually, only some hosts have its variable
 
@@ -378,8 +347,8 @@ class RunningPlay(PlayVariables):
         entry = self._manager._inventory.get_host(host)
         templar = Templar(self._loader, variables)
         task = self._task_for(templar)
-        context = self._context.set_task_and_variable_override(task, variables, _engine(templar))
-        context.post_validate(_engine(templar))
+        context = self._context.set_task_and_variable_override(task, variables, templar._engine)
+        context.post_validate(templar._engine)
         context.remote_addr = context.remote_addr or (entry.address if entry else host)
         context.no_log = True  # with -vvv, Ansible would print our output, which has hashes of files with passwords
         plugins = self._action._shared_loader_obj
@@ -394,7 +363,7 @@ class RunningPlay(PlayVariables):
         """A copy of the task, whose keywords for the login are templated again, with the variables of another host."""
         task = self._task.copy(exclude_tasks=True)
         task.delegate_to = None
-        # Newer versions write the connection of the task's own host into the keyword. If that is `local`, all others
+        # Ansible writes the connection of the task's own host into the keyword. If that is `local`, all others
         # would be this machine, too.
         if "connection" in (task._ds or ()):
             task.connection = task._ds["connection"]
@@ -406,17 +375,5 @@ class RunningPlay(PlayVariables):
             )
             if isinstance(written, str) and "{{" in written:
                 setattr(task, keyword, written)
-                _template_keyword(task, keyword, templar)
+                setattr(task, keyword, task.post_validate_attribute(keyword, templar=templar._engine))
         return task
-
-
-def _template_keyword(task, keyword, templar):
-    """Template a keyword of the task, as Ansible does before it runs one."""
-    if _HAS_TEMPLATE_ENGINE:
-        setattr(task, keyword, task.post_validate_attribute(keyword, templar=templar._engine))
-        return
-    value = templar.template(getattr(task, keyword))
-    if value == templar.available_variables["omit"]:
-        task.set_to_context(keyword)
-    else:
-        setattr(task, keyword, task.get_validated_value(keyword, task.fattributes[keyword], value, templar))

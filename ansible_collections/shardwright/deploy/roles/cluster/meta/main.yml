@@ -5,7 +5,7 @@ galaxy_info:
   author: The shardwright authors
   description: Forms a Redis or Valkey cluster of running servers, and proves it
   license: Apache-2.0
-  min_ansible_version: "2.16"
+  min_ansible_version: "2.22"
   platforms:
     - name: Debian
       versions:

@@ -6,7 +6,7 @@ galaxy_info:
   author: The shardwright authors
   description: Import data
   license: Apache-2.0
-  min_ansible_version: "2.16"
+  min_ansible_version: "2.22"
   platforms:
     - name: Debian
       versions:

@@ -5,7 +5,7 @@ galaxy_info:
   author: The shardwright authors
   description: Deploys to Kubernetes, and proves the result
   license: Apache-2.0
-  min_ansible_version: "2.16"
+  min_ansible_version: "2.22"
   platforms:
     - name: Debian
       versions:

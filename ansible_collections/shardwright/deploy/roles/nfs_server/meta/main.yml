@@ -5,7 +5,7 @@ galaxy_info:
   author: The shardwright authors
   description: Exports the NFS directories of cluster.yml to its hosts
   license: Apache-2.0
-  min_ansible_version: "2.16"
+  min_ansible_version: "2.22"
   platforms:
     - name: Debian
       versions:
