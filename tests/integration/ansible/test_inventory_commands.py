@@ -105,9 +105,21 @@ def test_an_incident_needs_no_second_spec_and_no_exported_secret(local):
 
     local.end()
     assert (status := repository.command("status")).code == 1, status
+    assert "Warning" not in status.err
     assert f"for details: shardwright verify --inventory {INVENTORY} {VAULT}\n" in status.err
     assert "Ready to accept connections" in succeeds(repository.command("logs"))
     assert files_with(repository, PASSWORD) == []
+
+
+def test_an_old_ansible_beside_the_package_is_refused_before_it_is_loaded(plain):
+    old = plain.directory / "old/ansible"
+    old.mkdir(parents=True)
+    (old / "__init__.py").touch()
+    (old / "release.py").write_text('__version__ = "2.19.14"')
+    (old / "cli.py").write_text("raise AttributeError('as that release does on this Python')")
+    said = refusal(plain.shell(f"PYTHONPATH=old shardwright plan --inventory {INVENTORY}"), "ansible-missing")
+    assert "has ansible-core 2.19.14" in said
+    assert "pip install '.[ansible]'" in said
 
 
 @long

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import os
 import sys
+import warnings
 from contextlib import redirect_stdout
 from dataclasses import replace
 from functools import cache
@@ -25,6 +26,8 @@ if TYPE_CHECKING:
     from shardwright.app.environment import Environment
 
 _PLUGIN_UTILS = "ansible_collections.shardwright.deploy.plugins.plugin_utils"
+_OLDEST = (2, 22)
+_INSTALL = "install the package there with its extra. In its checkout:  pip install '.[ansible]'"
 
 
 def read_with_ansible(options: InventoryOptions, file: Path | None, *, passwords: bool) -> Environment:
@@ -45,14 +48,16 @@ def read_with_ansible(options: InventoryOptions, file: Path | None, *, passwords
 def _play(options: InventoryOptions) -> Any:
     """The collection's `CommandPlay`. A process can start Ansible only once."""
     _check_files(options)
+    # Ansible's ssh agent imports DSA from cryptography, whichever keys the user has.
+    warnings.filterwarnings("ignore", message="DSA is deprecated", module=r"ansible\.")
     try:
+        _check_version()
         from ansible.cli import CLI
         from ansible.cli.adhoc import AdHocCLI
         from ansible.errors import AnsibleError
     except ImportError:
         text = f"ansible-core is not installed in {sys.prefix}, so the inventory can't be read"
-        hint = "install the package there with its extra. In its checkout:  pip install '.[ansible]'"
-        raise ApplyError("ansible-missing", text, hint=hint) from None
+        raise ApplyError("ansible-missing", text, hint=_INSTALL) from None
     except SystemExit as refusal:  # such as that of a locale without UTF-8
         reason = refusal.code if isinstance(refusal.code, str) else "see its error above"
         raise evaluation_failed("start", reason) from None
@@ -66,6 +71,16 @@ def _play(options: InventoryOptions) -> Any:
             return _command_play()(loader, inventory, manager, logins)
     except AnsibleError as error:
         raise evaluation_failed("read the inventory", str(error)) from None
+
+
+def _check_version() -> None:
+    """Before the collection can: pip installs an older ansible-core on this Python, but it may crash while it loads."""
+    from ansible.release import __version__
+
+    if tuple(map(int, __version__.split(".")[:2])) < _OLDEST:
+        wanted = ".".join(map(str, _OLDEST))
+        text = f"{sys.prefix} has ansible-core {__version__}, but the inventory can only be read with {wanted} or newer"
+        raise ApplyError("ansible-missing", text, hint=_INSTALL)
 
 
 def _command_play() -> Any:
