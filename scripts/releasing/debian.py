@@ -17,15 +17,19 @@ from shardwright.platforms.hosts.bundle.archive import sha256_of
 from shardwright.platforms.hosts.bundle.manifest import SourcePackage
 from shardwright.platforms.kubernetes.oci_archive import Entry
 
-SUITE = "trixie"
-PYTHON = "3.13"
-"""The Python of that suite."""
-PACKAGES = (
-    *("base-files", "busybox", "ca-certificates", "python3"),
-    "libstdc++6",  # wheels may rely on it
-    *("age", "openssh-client", "rclone", "restic"),  # they encrypt, sign and ship backups
-)
-_NEEDED_TO_RUN = ("lib", "zlib", "gcc-", "python3", "openssl-provider", "media-types", "netbase", "tzdata")
+SUITE = "forky"
+PYTHON = "3.15"
+"""The suite has this version as a package of its own. Its package python3 would bring an older one."""
+PACKAGES = {
+    SUITE: (
+        *("base-files", "busybox", "ca-certificates", f"python{PYTHON}"),
+        "libstdc++6",  # wheels may rely on it
+        *("age", "openssh-client", "restic"),  # they encrypt, sign and ship backups
+    ),
+    "trixie": ("rclone",),  # it ships backups too, but forky lacks it
+}
+"""By suite. A package of a later suite uses the libraries that an earlier one has brought."""
+_NEEDED_TO_RUN = ("lib", "zlib", "gcc-", "python3", "openssh-", "openssl-provider", "media-types", "netbase", "tzdata")
 """Beginnings of the names of dependencies that go in. The others only serve the packages' scripts."""
 _LEFT_OUT = re.compile(r"usr/share/(man|info|locale|lintian)/|usr/share/doc/[^/]+/(?!copyright$)")
 
@@ -40,16 +44,16 @@ class System:
 
 def unpack_system(arch: str, directory: Path, allow_expired: bool) -> System:
     """Download `PACKAGES` and what they need to run. apt checks each against Debian's signed lists."""
-    directory.mkdir()
-    apt = Apt(directory, _mirrors(), SUITE, arch, allow_expired=allow_expired)
-    apt.update()
-    system, missing, known = System([], []), set(PACKAGES), set(PACKAGES)
-    while missing:
-        needed: set[str] = set()
-        for file in apt.download(*sorted(missing)):
-            needed |= _add(file, system)
-        missing = needed - known
-        known |= needed
+    system, known = System([], []), set[str]()
+    for suite, wanted in PACKAGES.items():
+        (directory / suite).mkdir(parents=True)
+        apt = Apt(directory / suite, _mirrors(), suite, arch, allow_expired=allow_expired)
+        apt.update()
+        needed = set(wanted)
+        while missing := needed - known:
+            known |= missing
+            for file in apt.download(*sorted(missing)):
+                needed |= _add(file, suite, system)
     return system
 
 
@@ -60,12 +64,12 @@ def _mirrors() -> Mirrors:
         return Mirrors("https://deb.debian.org/debian", "https://deb.debian.org/debian-security")
 
 
-def _add(file: Path, system: System) -> set[str]:
+def _add(file: Path, suite: str, system: System) -> set[str]:
     """Add a package to the system. Returns the packages that it needs to run."""
     with DebFile(str(file)) as package:
         fields = package.debcontrol()
         system.entries.extend(_entries(package.data.tgz()))
-    system.packages.append(SourcePackage(fields["Package"], fields["Version"], sha256_of(file), SUITE))
+    system.packages.append(SourcePackage(fields["Package"], fields["Version"], sha256_of(file), suite))
     # Scanners find the packages of an image without dpkg in this directory.
     status = f"{fields.dump()}Status: install ok installed\n"
     system.entries.append(Entry(f"var/lib/dpkg/status.d/{fields['Package']}", 0o644, status.encode()))

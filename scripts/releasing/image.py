@@ -19,7 +19,7 @@ from packaging.requirements import Requirement
 from scripts.releasing import debian
 from scripts.releasing.tools import run
 
-from shardwright.app.project.installed_files import PACKAGES, UNUSED_IN_PACKAGES
+from shardwright.app.project.installed_files import PACKAGES, PYTHON, UNUSED_IN_PACKAGES
 from shardwright.app.project.tool_image import CERTIFICATES, CONTAINER, PROGRAM, SYSTEM_FILES
 from shardwright.platforms.hosts.bundle.manifest import SourcePackage
 from shardwright.platforms.kubernetes.oci_archive import Entry, Image, layer, stacked
@@ -97,7 +97,8 @@ class Programs:
 
 
 def _configured(system: Sequence[Entry], programs: Programs) -> Iterator[Entry]:
-    """What the scripts of the packages would have made."""
+    """What the scripts of the packages would have made, and the link that the package python3 would have."""
+    yield Entry(PYTHON, link=f"python{debian.PYTHON}")
     paths = {entry.path for entry in system}
     for applet in programs.applets():
         if f"usr/bin/{applet}" not in paths:

@@ -17,6 +17,7 @@ import redis
 import yaml
 from cyclonedx.schema import SchemaVersion
 from cyclonedx.validation.json import JsonStrictValidator
+from scripts.releasing import debian
 from tests.kit.lab.common import install_missing
 from tests.kit.pods.helm import HELM
 from tests.kit.ports import block
@@ -117,6 +118,7 @@ def test_the_image_for_aarch64_runs_the_tool_and_its_programs(dist: Path, tmp_pa
     assert "shards" in json.loads(run(*python, root / "usr/bin/shardwright", "schema", env=variables))["properties"]
     native = "import cryptography.x509, gevent, nacl.public, bcrypt, ssl, platform; print(platform.machine())"
     assert run(*python, "-c", native, env=variables) == "aarch64\n"
+    assert run(*python, "--version", env=variables).startswith(f"Python {debian.PYTHON}.")
     for program, option in (("age", "--version"), ("restic", "version"), ("rclone", "version"), ("ssh", "-V")):
         run(*emulated, root / "usr/bin" / program, option)
 
