@@ -156,25 +156,27 @@ def test_sentinels_with_the_hosts_own_engine_are_reimaged(lab: Lab, tmp_path: Pa
 
 
 def test_timers_back_up_and_drill(lab: Lab, tmp_path: Path) -> None:
-    """The fourth host runs this checkout, as a user without an ssh agent or variables."""
+    """The fourth host runs this checkout with this Python, as a user without an ssh agent or variables."""
     *hosts, control = lab.fresh(4)
-    python = f"python3.{sys.version_info.minor}"
-    if control.exec(["which", python], check=False).returncode:
-        pytest.skip(f"lab hosts have no {python}, which the installed packages need")
     site = Deployed(tmp_path, hosts, "bundled", "backup: {to: /home/deploy/sets}")
     succeed(site, "deploy .")
     fill_in(hosts[0])
-    control.exec("apt-get update -q && apt-get install -qy python3-async-timeout")  # for redis-py before Python 3.11.3
+    python = Path(sys.executable).resolve()
+    control.machine.share(Path(sys.base_prefix), sys.base_prefix)
     control.machine.share(ROOT, "/opt/checkout")
-    control.machine.share(Path(sysconfig.get_path("purelib")), f"/usr/local/lib/{python}/dist-packages")
-    control.exec("echo /opt/checkout/src >/usr/lib/python3/dist-packages/checkout.pth")
+    control.machine.share(Path(sysconfig.get_path("purelib")), "/opt/packages")
+    control.exec(["chmod", "o+x", *map(str, Path(sys.base_prefix).parents)])  # it may lie in the home of root
+    control.exec([str(python), "-m", "venv", "--without-pip", "/opt/venv"])
+    control.exec(
+        "cd /opt/venv/lib/python3.*/site-packages && tee checkout.pth", stdin="/opt/checkout/src\n/opt/packages\n"
+    )
     files = {str(path): path.read_text() for path in (control.ssh_key, control.known_hosts)}
     files["/home/deploy/cluster.yml"] = (tmp_path / "cluster.yml").read_text()
     quoted = re.sub(r'["\\$`]', r"\\\g<0>", CANARY)
     files["/etc/default/shardwright-backup-trial"] = f'SHARDWRIGHT_PASSWORD="{quoted}"\n'
     for path, text in files.items():
         control.exec(["install", "-D", "-m", "600", "-o", "deploy", "/dev/stdin", path], stdin=text)
-    control.ssh("python3 -m shardwright.frontends.cli backup schedule . --out units --metrics m.prom")
+    control.ssh("/opt/venv/bin/python -m shardwright.frontends.cli backup schedule . --out units --metrics m.prom")
     control.ssh("sudo cp units/* /etc/systemd/system/ && sudo systemctl daemon-reload")
 
     for unit in ("shardwright-backup-trial", "shardwright-backup-drill-trial"):
