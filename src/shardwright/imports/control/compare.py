@@ -219,8 +219,8 @@ class Comparison:
             selections = _elements(self._source, database, "SSCAN", key, size)
         else:
             selections = ((first, first + size - 1) for first in range(0, summary.length, size))
-        while some := list(islice(selections, PIECES)):
-            commands = [piece(key, summary.kind, *selection) for selection in some]
+        pieces = (piece(key, summary.kind, *selection) for selection in selections)
+        while commands := [*islice(pieces, PIECES)]:
             if any(a != b or a == UNREADABLE for a, b in self._on_one(database, seat, commands)):
                 return False
         return True
