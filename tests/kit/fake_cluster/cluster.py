@@ -9,7 +9,6 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Mapping
 from functools import partial
-from itertools import count
 from random import Random
 from typing import Literal
 
@@ -76,7 +75,7 @@ class FakeCluster:
         self.neighbours: dict[Seat, FakeServer] = {}
         self.files: Files = {}
         self.locked_by = ""
-        self._places = count()
+        self._places = 0
         self._instantly = instant.Instant(self)
         if isinstance(seats, int):
             seats = [Seat(f"host-{n}:6379", f"host-{n}") for n in range(1, seats + 1)]
@@ -121,7 +120,7 @@ class FakeCluster:
         return server
 
     def _next_address(self) -> Endpoint:
-        number = next(self._places)
+        number, self._places = self._places, self._places + 1
         return Endpoint(f"10.0.{number // 250}.{number % 250 + 1}", 6379, 16379)
 
     def transport(self, password: Secret | None = None, addresses: Addresses | None = None) -> FakeTransport:

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 from functools import cache
-from itertools import count
 
 from redis.crc import key_slot
 from tests.kit.fake_cluster.cluster import FakeCluster
@@ -36,7 +35,7 @@ class Clients:
         self._keys = [b"{%d}%s" % (_tags()[slot], kind) for slot in slots for kind in (b"once", b"hasty", b"patient")]
         self._owners: dict[bytes, FakeServer] = {}
         self._waiting: dict[bytes, bytes] = {}
-        self._numbers = count()
+        self._number = 0
         self.values: dict[bytes, bytes] = {}
         self.misread: set[bytes] = set()
         self.errors: dict[bytes, str] = {}
@@ -63,7 +62,8 @@ class Clients:
         return [key for key, value in self.values.items() if self._call(b"GET", key) != value]
 
     def _write(self, key: bytes) -> None:
-        value = self._waiting.pop(key, b"%d" % next(self._numbers))
+        value = self._waiting.pop(key, b"%d" % self._number)
+        self._number += 1
         reply = self._call(b"SET", key, value)
         if reply == OK:
             self.values[key] = value

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from contextlib import nullcontext
-from itertools import count
 from types import SimpleNamespace
 
 from tests.kit.fake_cluster.clock import VirtualClock
@@ -43,11 +42,11 @@ class FakeSource:
         self.primary.keys = {key.decode(): value.decode() for key, value in entries.items()}
         clock.sleep(1.0)
         self.values: dict[bytes, bytes | None] = {}
-        self.is_fenced, self._numbers = False, count()
+        self.is_fenced, self._number = False, 0
 
     def work(self) -> None:
         """Change one key, and make or delete another."""
-        number = next(self._numbers)
+        number, self._number = self._number, self._number + 1
         with self.network.connect(self.primary.at, None) as client:
             self.is_fenced = client.call("SET", "{a}counter", str(number)) != "OK"
             if not self.is_fenced:
