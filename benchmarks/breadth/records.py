@@ -6,6 +6,7 @@ import json
 from collections.abc import Iterable, Sequence
 from dataclasses import asdict, dataclass, fields
 from pathlib import Path
+from platform import python_version
 
 from benchmarks.breadth.cases import Case
 from benchmarks.breadth.meter import Figures
@@ -108,4 +109,4 @@ def about(records: Sequence[Record], seed: int) -> str:
     commits = ", ".join(f"`{commit}`" for commit in dict.fromkeys(record.commit for record in records))
     processors = ", ".join(dict.fromkeys(record.processor for record in records))
     cases = len({record.case for record in records})
-    return f"Seed {seed}; {len(records)} runs of {cases} cases; commit {commits}; {processors}."
+    return f"Seed {seed}; {len(records)} runs of {cases} cases; commit {commits}; {processors}; Python {python_version()}."
