@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import sys
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from pathlib import Path
@@ -33,11 +34,22 @@ def plain_file(path: Path | None, decrypt: Decrypt) -> Iterator[Path | None]:
     if (plain := decrypt(content)) is None:
         text = f"{path} is encrypted with ansible-vault, and this run can't decrypt it"
         raise OptionError("option-refused", text, hint=VAULT_HINT)
-    if not hasattr(os, "memfd_create"):
+    if sys.platform != "linux":
         text = f"{path} is encrypted with ansible-vault, and only Linux lets a program read it from memory"
         raise OptionError("option-refused", text, hint="run this on Linux, or name a decrypted copy")
-    with os.fdopen(os.memfd_create("key"), "wb") as memory:
+    with os.fdopen(_memory_file(), "wb") as memory:
         os.fchmod(memory.fileno(), 0o600)
         memory.write(plain)
         memory.flush()
         yield Path(f"/proc/{os.getpid()}/fd/{memory.fileno()}")
+
+
+def _memory_file() -> int:
+    """As `os.memfd_create`, which a Python lacks that was built for an old libc, such as that of conda-forge."""
+    import ctypes
+
+    close_on_exec = 1
+    descriptor: int = ctypes.CDLL(None, use_errno=True).memfd_create(b"key", close_on_exec)
+    if descriptor < 0:
+        raise OSError(ctypes.get_errno(), os.strerror(ctypes.get_errno()))
+    return descriptor
