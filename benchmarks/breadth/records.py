@@ -109,4 +109,6 @@ def about(records: Sequence[Record], seed: int) -> str:
     commits = ", ".join(f"`{commit}`" for commit in dict.fromkeys(record.commit for record in records))
     processors = ", ".join(dict.fromkeys(record.processor for record in records))
     cases = len({record.case for record in records})
-    return f"Seed {seed}; {len(records)} runs of {cases} cases; commit {commits}; {processors}; Python {python_version()}."
+    return (
+        f"Seed {seed}; {len(records)} runs of {cases} cases; commit {commits}; {processors}; Python {python_version()}."
+    )

@@ -6,7 +6,7 @@ can send while another waits for an answer.
 
 from __future__ import annotations
 
-import os
+import platform
 import socket
 import ssl
 import tempfile
@@ -24,6 +24,7 @@ from shardwright.model.endpoint import Endpoint
 from shardwright.model.seat import Seat
 from shardwright.parallel import run_parallel
 from shardwright.ports import Addresses
+from shardwright.spec.local_files.memory_file import memory_file
 
 CHUNK = 1 << 16
 MOMENT = 0.001
@@ -288,10 +289,9 @@ def _load(context: ssl.SSLContext, leaf: Leaf | tuple[str, str]) -> None:
     """Give a context its certificate and key. It only reads files; on Linux, that file is never on a disk."""
     if not isinstance(leaf, Leaf):
         context.load_cert_chain(*leaf)
-    elif hasattr(os, "memfd_create"):
-        with os.fdopen(os.memfd_create("certificate"), "wb", buffering=0) as memory:
-            memory.write(leaf.pem.encode())
-            context.load_cert_chain(f"/proc/self/fd/{memory.fileno()}")
+    elif platform.system() == "Linux":
+        with memory_file(leaf.pem.encode()) as descriptor:
+            context.load_cert_chain(f"/proc/self/fd/{descriptor}")
     else:
         with tempfile.NamedTemporaryFile(buffering=0) as file:
             file.write(leaf.pem.encode())

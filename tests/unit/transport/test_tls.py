@@ -2,13 +2,16 @@
 
 from __future__ import annotations
 
+import os
 import socket
 import ssl
+import sys
+import tempfile
 import threading
 import time
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from datetime import timedelta
 from pathlib import Path
 
@@ -151,3 +154,18 @@ def test_a_refusal_is_read_though_the_server_has_closed_the_connection(
         with pytest.raises(TlsRefused, match="unknown ca"):
             speak(stream)
         stream.close()
+
+
+@pytest.mark.skipif(sys.platform != "linux", reason="only Linux has files in memory")
+def test_our_key_is_loaded_without_a_temporary_file(contexts, tmp_path, monkeypatch) -> None:
+    certificates, servers = contexts
+    cert, key = (Path(name).read_text() for name in certificates.client)
+    monkeypatch.delattr(os, "memfd_create", raising=False)  # as in the Python of conda-forge
+    monkeypatch.setattr(tempfile, "tempdir", str(tmp_path / "missing"))
+    connector = TlsConnector(None, replace(certificates, client=Leaf(cert, Secret(key))), LocalAddresses())
+    with listening(servers["asks for our certificate"], b"+PONG\r\n") as (seat, _):
+        transport = RespTransport(LocalAddresses(), Login(None), connect=connector.open)
+        try:
+            assert list(transport.ask({seat: [("PING",)]}, timeout=5)[seat]) == [b"PONG"]
+        finally:
+            transport.close()

@@ -9,6 +9,7 @@ from contextlib import contextmanager
 from pathlib import Path
 
 from shardwright.errors import OptionError
+from shardwright.spec.local_files.memory_file import memory_file
 from shardwright.spec.local_files.regular_files import vault_content
 
 VAULT_HINT = "use an Ansible role, or a command, with the vault's password. See:  shardwright explain ansible-commands"
@@ -37,19 +38,5 @@ def plain_file(path: Path | None, decrypt: Decrypt) -> Iterator[Path | None]:
     if sys.platform != "linux":
         text = f"{path} is encrypted with ansible-vault, and only Linux lets a program read it from memory"
         raise OptionError("option-refused", text, hint="run this on Linux, or name a decrypted copy")
-    with os.fdopen(_memory_file(), "wb") as memory:
-        os.fchmod(memory.fileno(), 0o600)
-        memory.write(plain)
-        memory.flush()
-        yield Path(f"/proc/{os.getpid()}/fd/{memory.fileno()}")
-
-
-def _memory_file() -> int:
-    """As `os.memfd_create`, which a Python lacks that was built for an old libc, such as that of conda-forge."""
-    import ctypes
-
-    close_on_exec = 1
-    descriptor: int = ctypes.CDLL(None, use_errno=True).memfd_create(b"key", close_on_exec)
-    if descriptor < 0:
-        raise OSError(ctypes.get_errno(), os.strerror(ctypes.get_errno()))
-    return descriptor
+    with memory_file(plain) as descriptor:
+        yield Path(f"/proc/{os.getpid()}/fd/{descriptor}")
