@@ -164,7 +164,7 @@ def test_our_key_is_loaded_without_a_temporary_file(contexts, tmp_path, monkeypa
     monkeypatch.setattr(tempfile, "tempdir", str(tmp_path / "missing"))
     connector = TlsConnector(None, replace(certificates, client=Leaf(cert, Secret(key))), LocalAddresses())
     with listening(servers["asks for our certificate"], b"+PONG\r\n") as (seat, _):
-        transport = RespTransport(LocalAddresses(), Login(None), connect=connector.open)
+        transport = RespTransport(LocalAddresses(), None, connect=connector.open)
         try:
             assert list(transport.ask({seat: [("PING",)]}, timeout=5)[seat]) == [b"PONG"]
         finally:
