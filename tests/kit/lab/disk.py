@@ -6,7 +6,6 @@ kernel's own tests do. It does not tear sectors, and loses nothing that has reac
 
 from __future__ import annotations
 
-import errno
 import fcntl
 import os
 import struct
@@ -43,13 +42,9 @@ def _kernel_has(kind: str) -> bool:
 
 
 def is_mounted(path: Path) -> bool:
-    """Like `Path.is_mount`, which fails on XFS after a cut."""
-    try:
-        return path.is_mount()
-    except OSError as error:
-        if error.errno != errno.EIO:
-            raise
-        return True
+    """`Path.is_mount` says no on XFS after a cut, where `stat` fails."""
+    point = os.path.realpath(path).replace(" ", "\\040")
+    return any(line.split()[1] == point for line in Path("/proc/self/mounts").read_text().splitlines())
 
 
 @dataclass(frozen=True)

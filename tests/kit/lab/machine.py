@@ -163,7 +163,7 @@ class Machine:
 
     def mount(self) -> None:
         """Mount the overlay if it is not mounted."""
-        if self.merged.is_mount():
+        if is_mounted(self.merged):
             return
         self.merged.mkdir(exist_ok=True)
         lower = ":".join(self.record().layers)
