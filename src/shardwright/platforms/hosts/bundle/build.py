@@ -18,7 +18,6 @@ import shutil
 import subprocess
 import sys
 import sysconfig
-import tarfile
 import tempfile
 from collections.abc import Sequence
 from dataclasses import dataclass
@@ -220,10 +219,8 @@ class _Build:
         with DebFile(str(path)) as file:
             fields = file.debcontrol()
             root = self.directory / "roots" / fields["Package"]
-            archive = file.data.tgz()
-            # Debian 12's Python has no filters yet. apt has checked the package against the signed index.
-            archive.extraction_filter = getattr(tarfile, "tar_filter", None)
-            archive.extractall(root)  # noqa: S202 - see above
+            # The default filter refuses absolute links. apt has checked the package against the signed index.
+            file.data.tgz().extractall(root, filter="tar")
         depends = fields.get("Depends", "").split(",")
         names = tuple(re.split(r"[\s(:|]", part.strip())[0] for part in depends if part.strip())
         deb = _Deb(fields["Package"], fields["Version"], path, root, names)

@@ -6,6 +6,7 @@ Each source has an apt of its own. So Valkey's key vouches only for Valkey's pac
 from __future__ import annotations
 
 import base64
+import ssl
 import urllib.request
 from dataclasses import dataclass
 from http.client import HTTPException
@@ -97,8 +98,10 @@ def open_repository(repository: str, wanted: VersionRange, debian: Apt) -> Valke
 
 
 def _pinned_key(url: str, fingerprints: tuple[str, ...]) -> bytes:
+    tls = ssl.create_default_context()
+    tls.verify_flags &= ~ssl.VERIFY_X509_STRICT  # like apt: the CAs of many proxies and mirrors lack some extensions
     try:
-        with urllib.request.urlopen(url, timeout=_SECONDS) as answer:  # noqa: S310 - the scheme was checked
+        with urllib.request.urlopen(url, timeout=_SECONDS, context=tls) as answer:  # noqa: S310 - the scheme was checked
             keys = SigningKeys.parse(answer.read(KEY_BYTES + 1))
     except (OSError, HTTPException, ValueError) as error:
         raise ApplyError("bundle-download", f"could not get {url}: {error}", hint=_HINT) from None
