@@ -1,4 +1,4 @@
-"""`write_whole`: the one way to replace a file on this machine."""
+"""`write_whole`: the one way to replace a file on this machine. `exists` tells whether there is one to lose."""
 
 from __future__ import annotations
 
@@ -10,6 +10,19 @@ from pathlib import Path
 PRIVATE = 0o600
 PUBLIC = 0o644
 """For reports and records, which CI systems and monitoring may read as another user."""
+
+
+def exists(path: Path) -> bool:
+    """Whether `path` exists. `Path.exists` also says no if a directory can't be entered, or if the disk fails.
+
+    Raises:
+        OSError: the system can't tell.
+    """
+    try:
+        path.stat()
+    except FileNotFoundError, NotADirectoryError:
+        return False
+    return True
 
 
 def write_whole(path: Path, content: str | bytes | Iterable[bytes], mode: int | None = None) -> None:

@@ -67,7 +67,7 @@ from shardwright.spec.local_files.regular_files import VAULT_HEADER, encoding_of
 from shardwright.spec.local_files.vaulted_files import VAULT_HINT
 from shardwright.spec.model import ClusterSpec, HostSpec, KubernetesSpec
 from shardwright.spec.model.tls import CLIENT, AuthClients, Tls, is_variable
-from shardwright.whole_files import write_whole
+from shardwright.whole_files import exists, write_whole
 
 LOOPBACK = ("127.0.0.1", "localhost")
 SECRET_FIELDS = ("tls.crt", "tls.key", "ca.crt")
@@ -301,14 +301,14 @@ def _made(spec: ClusterSpec, tls: Tls) -> Certificates:
         folder = directory / WAITING if others else directory
         folder.mkdir(mode=0o700, exist_ok=True)
         record = directory / ISSUED
-        issued = set(record.read_text("utf-8", "replace").splitlines()) if record.exists() else set(names)
+        issued = set(record.read_text("utf-8", "replace").splitlines()) if exists(record) else set(names)
         for name, known in names.items():
             path = folder / f"{name}.pem"
-            is_deleted = name in issued and not (directory / path.name).exists() and not ca.derives
+            is_deleted = name in issued and not exists(directory / path.name) and not ca.derives
             hosts[name] = _leaf(path, ca, trusted, known, now, replaces=is_deleted)
             if ca.derives or REPLACES not in path.read_text("utf-8-sig"):
                 keepable[name] = known
-        if not record.exists() or not issued.issuperset(names):
+        if not exists(record) or not issued.issuperset(names):
             write_whole(record, "".join(f"{name}\n" for name in sorted({*issued, *names})), 0o600)
         client = directory / f"{CLIENT}.pem"
         leaf = _leaf(client, ca, trusted, (CLIENT,), now, for_clients=tls.auth_clients is AuthClients.YES)
@@ -326,7 +326,7 @@ def _other_servers(tls: Tls, spec: ClusterSpec, trusted: str) -> tuple[str, ...]
     """Return the servers that have a certificate of these CAs in the directory; empty if any is of this spec."""
     addresses = {address for host in spec.hosts for address in (host.announced, *host.addresses)}
     others = []
-    for path in sorted(Path(tls.own).glob("*.pem")):
+    for path in sorted(file for file in Path(tls.own).iterdir() if file.match("*.pem")):  # `glob` hides errors
         certificate = public_part(_own_text(tls, path))
         name = server_name(certificate)
         if not name or not trusts(trusted, certificate):
@@ -454,9 +454,9 @@ def _locked(directory: Path) -> Iterator[None]:
     try:
         directory.mkdir(mode=0o700, parents=True, exist_ok=True)
         ignored = directory / ".gitignore"
-        if not ignored.exists():
+        if not exists(ignored):
             ignored.write_text("# Keys: never into a repository.\n*\n", "utf-8")
-        if not (directory / ".lock").exists():  # no run has been here, so nobody has deleted a certificate
+        if not exists(directory / ".lock"):  # no run has been here, so nobody has deleted a certificate
             (directory / ISSUED).touch(0o600)
         with (directory / ".lock").open("w") as lock:
             fcntl.flock(lock, fcntl.LOCK_EX)
@@ -488,17 +488,17 @@ class _OwnCa:
     @property
     def has_key(self) -> bool:
         """Whether there is a key, in a file or in a variable."""
-        return str(self.key) in self.tls.texts or self.key.exists()
+        return str(self.key) in self.tls.texts or exists(self.key)
 
     def prepare(self, cluster: str) -> str:
         """Make the CA if there is none, and check that its key is protected as asked. Returns its certificate."""
         usual = self.certificate.with_suffix(".key")
-        if usual.exists() and usual != self.key:
+        if exists(usual) and usual != self.key:
             hint = f"if the variable has the same key:  rm {usual}"
             if not is_variable(str(self.key)):
                 hint = f"mv -i {usual} {self.key}"
             raise self._error(f"the key is still in {usual}", hint)
-        if not self.certificate.exists():
+        if not exists(self.certificate):
             self._make(cluster)
         if self.password in (None, Secret(UNREAD)) or not self.has_key:
             return _own_text(self.tls, self.certificate)
@@ -516,7 +516,7 @@ class _OwnCa:
             key = made.key if self.password is None else encrypt_key(made.key, self.password)
             write_whole(pending, made.certificate, 0o644)
             write_whole(self.key, key.reveal(), 0o600)
-        elif not pending.exists():
+        elif not exists(pending):
             hint = "copy that file from where the CA was made; or delete the key to get a new CA"
             raise self._error(f"a key without {self.certificate}", hint)
         write_whole(self.certificate.with_name(NEW_CA), pending.read_text("utf-8"), 0o600)
@@ -556,7 +556,7 @@ def _trusted(tls: Tls, ca: str) -> tuple[str, Path]:
     kept."""
     directory = Path(tls.own)
     previous, both = directory / "previous.crt", directory / "both.crt"
-    if not previous.exists():
+    if not exists(previous):
         both.unlink(missing_ok=True)
         return ca, directory / "ca.crt"
     trusted = f"{ca.rstrip()}\n{_own_text(tls, previous)}"
@@ -575,7 +575,7 @@ def _leaf(
     for_clients: bool = False,
 ) -> Leaf:
     """Return the certificate in the file, or a new one if that has a fault or expires soon. See `REPLACES`."""
-    text = _own_text(ca.tls, path) if path.exists() else ""
+    text = _own_text(ca.tls, path) if exists(path) else ""
     kept = _split(text.removeprefix(REPLACES))
     if kept is not None and any(faults(trusted, kept, one, now) for one in names):
         kept = None

@@ -11,9 +11,10 @@ from shardwright.errors import PlanError, SpecError
 from shardwright.model.auth_state import OPERATOR, REPLICA
 from shardwright.model.secret import Secret
 from shardwright.spec.load import loads
+from shardwright.spec.local_files.file_access import reading_project
 from shardwright.spec.model import ClusterSpec
 from shardwright.spec.writing.scaffold import write_pair
-from shardwright.whole_files import PRIVATE, write_whole
+from shardwright.whole_files import PRIVATE, exists, write_whole
 
 Files = Mapping[str, Secret]
 """The content of the files that cluster.yml names, by their paths from its directory."""
@@ -47,9 +48,14 @@ def write_environment(home: Path, text: str, files: Files) -> tuple[Path, ...]:
 
 
 def earlier_passwords(home: Path) -> dict[str, Secret]:
-    """The passwords that an earlier `adopt` has made for this environment."""
+    """The passwords that an earlier `adopt` has made for this environment.
+
+    Raises:
+        SpecError: ``spec-unreadable``.
+    """
     names = (f"{SECRETS}/{user}.password" for user in (OPERATOR, REPLICA))
-    return {name: Secret((home / name).read_text("utf-8").strip()) for name in names if (home / name).is_file()}
+    with reading_project():
+        return {name: Secret((home / name).read_text("utf-8").strip()) for name in names if exists(home / name)}
 
 
 def _write_private(home: Path, files: Files) -> None:

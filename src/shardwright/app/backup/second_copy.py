@@ -15,7 +15,7 @@ from shardwright.backups.control import programs
 from shardwright.backups.control.backup_directory import checksum
 from shardwright.backups.control.remote_stores import LOCK_SECONDS, copy_commands, remote_store, unlock_command
 from shardwright.backups.manifest import MANIFEST, SIGNATURE
-from shardwright.errors import PlanError
+from shardwright.errors import ApplyError, PlanError
 from shardwright.members.replication.control.bandwidth import BandwidthLimit
 from shardwright.members.run_context import RunContext
 from shardwright.model.backup import BackupSet
@@ -24,6 +24,7 @@ from shardwright.platforms.hosts.control.connections import Connections
 from shardwright.platforms.hosts.control.send_set import archive, send_set
 from shardwright.spec.model import ClusterSpec, HostSpec
 from shardwright.spec.model.mounts import mount_of
+from shardwright.whole_files import exists
 
 _CONNECTION_STRING = re.compile(r"rclone::?[^:]*,")
 
@@ -120,7 +121,12 @@ def _through_host(
 ) -> None:
     assert to.host is not None
     sums = {shard.file: shard.sha256 for shard in backup.shards} | dict(backup.files)
-    sums |= {name: checksum(folder / name) for name in (SIGNATURE, MANIFEST) if (folder / name).exists()}
+    try:
+        for name in (SIGNATURE, MANIFEST) if exists(folder / SIGNATURE) else (MANIFEST,):
+            sums[name] = checksum(folder / name)
+    except OSError as error:
+        text = f"{folder} can't be read for its copy: {error.strerror}"
+        raise ApplyError("backup-not-copied", text, hint="check the disk of that folder, and back up again") from error
     seconds = programs.limit(backup.size)
     commands = copy_commands(read_remote(to.place), PurePosixPath(), folder.name) if to.program else ()
     lines = map(shlex.join, commands)

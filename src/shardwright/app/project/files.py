@@ -13,7 +13,7 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 from pathlib import Path
 
-from shardwright.whole_files import write_whole
+from shardwright.whole_files import exists, write_whole
 
 IGNORED = "__pycache__/\n.venv/\n/reports/\n/.shardwright/\npyinfra-debug.log\n"
 
@@ -100,9 +100,13 @@ def write_project(root: Path) -> tuple[Path, ...]:
 
 
 def script(root: Path, name: str) -> Path:
-    """Return the path of the deploy script `name`: the project's own, or else the package's."""
+    """Return the path of the deploy script `name`: the project's own, or else the package's.
+
+    Raises:
+        OSError: the system can't tell whether the project has one.
+    """
     own = root / "deploy" / f"{name}.py"
-    return own if own.is_file() else source_directory() / "deploy" / f"{name}.py"
+    return own if exists(own) and own.is_file() else source_directory() / "deploy" / f"{name}.py"
 
 
 def is_edited(script: Path) -> bool:

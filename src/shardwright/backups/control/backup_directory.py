@@ -21,6 +21,7 @@ from shardwright.model.backup_owner import Owner
 from shardwright.model.backup_place import Place, cluster_of, place_arguments, time_of
 from shardwright.ports import Clock
 from shardwright.spec.local_files.regular_files import read_stored
+from shardwright.whole_files import exists
 
 NOT_WRITTEN = "backup-not-written"
 HASHED = 1 << 20
@@ -213,9 +214,14 @@ def _listed(folder: Path) -> ListedSet:
 
 
 def interrupted_set(directory: Path, owner: Owner) -> Path | None:
-    """Return the folder of the last set of `owner`, if that has no manifest."""
+    """Return the folder of the last set of `owner`, if that has no manifest.
+
+    Raises:
+        ApplyError: ``backup-not-written``: it may have one.
+    """
     found = [folder for folder in directory.glob(f"{owner.cluster}-*") if is_named_by(owner, folder.name)]
-    return max(found) if found and not (max(found) / MANIFEST).exists() else None
+    with writing(directory):
+        return max(found) if found and not exists(max(found) / MANIFEST) else None
 
 
 def checksum(path: Path, clock: Clock | None = None) -> str:

@@ -15,6 +15,8 @@ from shardwright.errors import OptionError, Problem, SpecError, unchanged
 from shardwright.frontends.cli.command_run import read_environment
 from shardwright.frontends.cli.inventory_options import inventory_options
 from shardwright.model.run import Command
+from shardwright.spec.local_files.file_access import reading_project
+from shardwright.whole_files import exists
 
 INVENTORY = "from shardwright.inventory import load_inventory; globals().update(load_inventory(__file__))"
 
@@ -34,23 +36,26 @@ def exec_script_if_any(
 
     Raises:
         SpecError: ``inventory-not-ours``: the script is edited, but can't run without an inventory.
+            ``spec-unreadable``: the system can't tell whether the project has these files.
         OptionError: ``option-refused``: the script is edited, and ``--inventory`` names another one.
     """
     from shardwright.app.project.files import is_edited, script
 
     if _on_pods(file) or file.name != "cluster.yml":
         return
-    own_script = script(Path.cwd(), VERBS[command].function)
     inventory = file.with_name("inventory.py")
+    with reading_project():
+        own_script = script(Path.cwd(), VERBS[command].function)
+        has_inventory = exists(inventory) and inventory.is_file()
     other = inventory_options().inventory
-    if other and not (inventory.is_file() and Path(other).resolve() == inventory.resolve()):
+    if other and not (has_inventory and Path(other).resolve() == inventory.resolve()):
         if is_edited(own_script):
             hint = f"run it yourself: pyinfra {shlex.quote(other)} {os.path.relpath(own_script)}"
             raise OptionError(
                 "option-refused", f"with --inventory, your edits to {own_script} would not run", hint=hint
             )
         return
-    if inventory.is_file():
+    if has_inventory:
         verbose = verbose or (dry and is_edited(own_script))  # only pyinfra shows what its operations would change
         words = ["--dry"] if dry else []
         if not (dry and verbose):

@@ -1,13 +1,17 @@
 """Tells a file of this machine that is missing from one that this user may not read.
 
-`Path.exists` and `Path.is_file` raise an error if a directory can't be entered, and `os.path` calls such a file missing.
+`Path.exists`, `Path.is_file` and `os.path` call a file missing if its directory can't be entered.
 """
 
 from __future__ import annotations
 
 import errno
 import os
+from collections.abc import Iterator
+from contextlib import contextmanager
 from pathlib import Path
+
+from shardwright.errors import Problem, SpecError
 
 ACCESS_HINT = "run this as a user who may read it, or name a copy that you can read"
 
@@ -37,6 +41,21 @@ def absence(path: Path | str, hint: str) -> tuple[str, str]:
     if reason := denial(path):
         return reason, ACCESS_HINT
     return f"no file {path}", hint
+
+
+@contextmanager
+def reading_project() -> Iterator[None]:
+    """Turn an `OSError` into an error that names the file of the project.
+
+    Raises:
+        SpecError: ``spec-unreadable``.
+    """
+    try:
+        yield
+    except OSError as error:
+        hint = "check its owner and mode, those of its directories, and their disk"
+        problem = Problem("spec-unreadable", "", error.strerror or str(error), "a file that can be read", hint)
+        raise SpecError([problem], file=str(error.filename or "")) from error
 
 
 def start_failure(program: str, error: OSError) -> str:

@@ -18,12 +18,13 @@ from shardwright.model.input_limits import VALKEY_SERVERS
 from shardwright.spec.checks.addresses import LookUp
 from shardwright.spec.failure_domains import room
 from shardwright.spec.load import loads
+from shardwright.spec.local_files.file_access import reading_project
 from shardwright.spec.memory_room import fitting_maxmemory
 from shardwright.spec.model import Domain, Mode
 from shardwright.spec.schema.document import REPLICA_RANGE, SHARD_RANGE
 from shardwright.spec.text.scalars import read_plain
 from shardwright.spec.values.names import LOCAL
-from shardwright.whole_files import write_whole
+from shardwright.whole_files import exists, write_whole
 
 SSH = {"user": "deploy", "key": "~/.ssh/id_ed25519", "known_hosts": "~/.ssh/known_hosts"}
 FIRST_PORT = 6379
@@ -114,11 +115,14 @@ def refuse_existing(directory: Path, name: str, *, force: bool) -> None:
     """Raises if the environment exists, unless `force` is set.
 
     Raises:
-        SpecError: ``environment-exists``.
+        SpecError: ``environment-exists``, ``spec-unreadable``.
     """
+    if force:
+        return
     home = directory / name
-    present = [str(file) for file in (home / "cluster.yml", home / "inventory.py") if file.exists()]
-    if present and not force:
+    with reading_project():
+        present = [str(file) for file in (home / "cluster.yml", home / "inventory.py") if exists(file)]
+    if present:
         hint = "choose another name, or write over it with --force"
         raise SpecError(
             [Problem("environment-exists", "", ", ".join(present), "a new environment", hint)], file=str(home)
