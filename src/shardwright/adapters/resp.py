@@ -282,9 +282,9 @@ def _read(connection: Connection) -> Reply:
 
 
 def _server_text(error: Exception) -> str:
-    """Return the server's own error text: redis-py removes known prefixes and keeps them as `status_code`."""
+    """Return the server's own error text: redis-py removes the prefixes that it knows, and no others."""
     status = getattr(error, "status_code", "") or ""
-    return f"{status} {error}" if status else str(error)
+    return f"{status} {error}" if status in _RESP2Parser.EXCEPTION_CLASSES else str(error)
 
 
 def _quiet(seat: Seat, at: Endpoint | None, reason: str, detail: str) -> Silence:
