@@ -34,7 +34,7 @@ DEPLOY = f"""
     modes.cluster.control.phases modes.cluster.plan platforms.kubernetes.control.client.credential_plugin
 """
 SPEC_LIBRARIES = {"annotated_types", "pydantic", "pydantic_core", "ruamel", "typing_extensions", "typing_inspection"}
-CLIENT_LIBRARIES = {"async_timeout", "cryptography", "hiredis", "redis"}
+CLIENT_LIBRARIES = {"cryptography", "hiredis", "redis"}
 STATUS_LIBRARIES = {*SPEC_LIBRARIES, *CLIENT_LIBRARIES, "click"}
 VERIFY_LIBRARIES = {*STATUS_LIBRARIES, "jinja2", "markupsafe", "rich"}
 
@@ -55,7 +55,8 @@ def loaded_by(cluster, *command):
 
 
 def libraries_in(modules):
-    return {module.partition(".")[0] for module in modules} - sys.stdlib_module_names - {"shardwright"}
+    of_python = {*sys.stdlib_module_names, "_missing_stdlib_info"}  # the build of Python writes that one
+    return {module.partition(".")[0] for module in modules} - of_python - {"shardwright"}
 
 
 def not_allowed(modules, allowed_text):

@@ -31,7 +31,7 @@ from tests.kit.lab.common import LabError, apt_get, cache_dir, install_missing, 
 from shardwright.app.kubernetes.engine_image import build_image
 from shardwright.platforms.hosts.bundle.archive import read_manifest
 from shardwright.platforms.hosts.bundle.lookup import default_bundle
-from shardwright.platforms.kubernetes.control.images.image_libraries import needed
+from shardwright.platforms.kubernetes.control.images.image_libraries import needed, place_in_image
 from shardwright.platforms.kubernetes.oci_archive import Entry, image
 
 DEBIAN_PACKAGES = ("coreutils", "sed", "grep", "mawk", "dash", "bash", "findutils", "hostname")
@@ -126,7 +126,8 @@ def _debian() -> Iterator[Entry]:
     paths += [Path("/usr/bin", name) for name in DEBIAN_PROGRAMS]
     programs = [path for path in paths if path.read_bytes().startswith(b"\x7fELF")]
     yield from (Entry(f"bin/{path.name}", 0o755, path.read_bytes()) for path in programs)
-    yield from (Entry(path[1:], 0o755, Path(path).read_bytes()) for path in needed(programs, "install it"))
+    libraries = needed(programs, "install it")
+    yield from (Entry(place_in_image(path, libraries)[1:], 0o755, Path(path).read_bytes()) for path in libraries)
     yield from (Entry("bin/sh", link="dash"), Entry("bin/awk", link="mawk"))
 
 

@@ -24,7 +24,7 @@ from tests.kit.pods.deployment import Pods
 from tests.kit.projects.environments import CANARY
 from tests.kit.waiting import wait_for
 
-from shardwright.platforms.kubernetes.control.images.image_libraries import needed, surroundings
+from shardwright.platforms.kubernetes.control.images.image_libraries import needed, place_in_image, surroundings
 from shardwright.platforms.kubernetes.oci_archive import Entry, image
 
 SIDECARS = "docker.io/local/sidecars:1"
@@ -34,7 +34,8 @@ MODE = ('settings: {cluster-node-timeout: "5000"}', "mode: sentinel\nsentinel: {
 def import_programs(lab: KubernetesLab, directory: Path, name: str, paths: dict[str, str]) -> None:
     """Import an image with busybox and programs of this machine on all nodes. The keys are the paths in the image."""
     around, programs = surroundings(), {at: Path(path) for at, path in paths.items()}
-    programs |= {library: Path(library) for library in needed([*programs.values()], "install it")}
+    libraries = needed([*programs.values()], "install it")
+    programs |= {place_in_image(library, libraries): Path(library) for library in libraries}
     files = {**around.libraries, "/bin/busybox": around.busybox, **{at: p.read_bytes() for at, p in programs.items()}}
     entries = [Entry(path[1:], 0o755, data) for path, data in files.items()]
     entries += [Entry(f"bin/{tool}", link="busybox") for tool in around.applets if f"/bin/{tool}" not in files]

@@ -25,7 +25,12 @@ from shardwright.app.project import installed_files
 from shardwright.app.project.installed_files import PACKAGES, PYTHON, Files, entries_of
 from shardwright.errors import ApplyError
 from shardwright.platforms.kubernetes.bundled_image import REGISTRY, USER
-from shardwright.platforms.kubernetes.control.images.image_libraries import needed, read_image_file, surroundings
+from shardwright.platforms.kubernetes.control.images.image_libraries import (
+    needed,
+    place_in_image,
+    read_image_file,
+    surroundings,
+)
 from shardwright.platforms.kubernetes.oci_archive import ARCHITECTURES, Entry, Streamed, layer, stacked
 
 CERTIFICATES = "etc/ssl/certs/ca-certificates.crt"
@@ -142,21 +147,19 @@ def _libraries(modules: Files, programs: Files) -> Files:
     if programs:
         paths += needed([*programs.values()], "install the program from your distribution")
     packed = {file.resolve() for file in linked} | {file.resolve() for file in modules.values() if ".so." in file.name}
-    libraries = [Path(path) for path in paths if Path(path).resolve() not in packed]
-    home = next((file.parent for file in libraries if file.name == "libc.so.6"), Path("/lib"))
-    return {str(_place(file, home))[1:]: file for file in libraries}
+    return {_place(path, paths)[1:]: Path(path) for path in paths if Path(path).resolve() not in packed}
 
 
-def _place(library: Path, beside_libc: Path) -> Path:
-    """Where the loader of the image will find a library. It has no cache, and the loader itself stays where it is.
+def _place(library: str, among: Sequence[str]) -> str:
+    """A Python that brings its own libraries, as conda's does, finds them by relative paths.
 
-    A Python that brings its own libraries, as conda's does, finds them by relative paths. They move to /usr with it, and
-    so stay apart from the system's libraries of the same names, which an added program may need.
+    They move to /usr with it, and so stay apart from the system's libraries of the same names, which an added
+    program may need.
     """
     plain = Path(os.path.normpath(library))
-    if plain != library and plain.is_relative_to(sys.base_prefix):
-        return "/usr" / plain.relative_to(sys.base_prefix)
-    return library if library.name.startswith("ld-") else beside_libc / library.name
+    if plain != Path(library) and plain.is_relative_to(sys.base_prefix):
+        return str("/usr" / plain.relative_to(sys.base_prefix))
+    return place_in_image(library, among)
 
 
 def _system_entries() -> Iterator[Entry]:

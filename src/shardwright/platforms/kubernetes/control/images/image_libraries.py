@@ -35,7 +35,8 @@ def surroundings(busybox: Path | None = None) -> Surroundings:
         )
     shell, hint = Path(found), "name a busybox that is linked statically: --busybox FILE"
     program = read_image_file(shell)
-    libraries = {path: Path(path).read_bytes() for path in needed([shell], hint)}
+    paths = needed([shell], hint)
+    libraries = {place_in_image(path, paths): Path(path).read_bytes() for path in paths}
     return Surroundings(program, tuple(sorted(_run(str(shell), "--list").split())), libraries)
 
 
@@ -70,6 +71,16 @@ def needed(programs: Sequence[Path], hint: str = "") -> list[str]:
     beside = {Path(path).parent for path in paths if path.endswith("/libc.so.6")}
     later = [str(at / name) for at in beside for name in _LOADED_LATER if (at / name).exists()]
     return list(dict.fromkeys([*paths, *later]))
+
+
+def place_in_image(library: str, among: Sequence[str]) -> str:
+    """Where the loader of an image will find one of these libraries: beside libc, since it has no cache.
+
+    The loader itself stays at the path that programs name.
+    """
+    name = Path(library).name
+    home = next((Path(path).parent for path in among if path.endswith("/libc.so.6")), Path("/lib"))
+    return library if name.startswith("ld-") else str(home / name)
 
 
 def _run(*words: str) -> str:
