@@ -88,11 +88,7 @@ class TlsStream:
     @property
     def chain(self) -> str:
         """The certificates that the server sent, its own first, as PEM."""
-        tls: Any = self._tls
-        if hasattr(tls, "get_unverified_chain"):
-            return "".join(map(ssl.DER_cert_to_PEM_cert, tls.get_unverified_chain() or ()))
-        sent = tls._sslobj.get_unverified_chain()
-        return "".join(certificate.public_bytes() for certificate in sent or ())
+        return "".join(map(ssl.DER_cert_to_PEM_cert, self._tls.get_unverified_chain() or ()))
 
     def settimeout(self, value: float | None) -> None:
         """See `Stream.settimeout`."""

@@ -3,6 +3,7 @@
 import os
 import shutil
 import subprocess
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, suppress
 from types import SimpleNamespace
 
@@ -73,8 +74,9 @@ class Pod:
             "ssl_keyfile": identity / "tls.key",
         }
         client = redis.Redis(self.address, self.port, password=CANARY, ssl=True, retry=None, socket_timeout=30, **files)
-        with suppress(redis.ConnectionError):
-            client.ping()
+        # After a reset, Python leaves the error in OpenSSL's queue. It would fail the thread's next read on any connection.
+        with suppress(redis.ConnectionError), ThreadPoolExecutor(1) as other_thread:
+            other_thread.submit(client.ping).result()
             return client
         return None
 
