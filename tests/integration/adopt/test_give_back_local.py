@@ -221,6 +221,8 @@ def test_a_second_run_after_a_kill_keeps_what_clients_did_meanwhile(tmp_path: Pa
                 for run in (taken.deploy(), taken.made.shardwright("verify", ".")):
                     assert (run.code != 0, "was taken over" in run.out + run.err) == (True, True), run
             else:
+                # While a sync runs, a server acknowledges writes that are not yet in its file. A kill would lose them.
+                wait_for(lambda: not at(port).info()["aof_buffer_length"], "the append-only file has the delete")
                 servers.stop(port)
                 assert (done := taken.deploy()).code == 0, done
             assert at(port).mget("kept", "meanwhile", "deleted") == ["1", "1", None]
