@@ -26,6 +26,7 @@ CATCH_UP = 30
 """Seconds for replicas to get the last writes, and for proxies to find the primary."""
 OF_THE_ROLE = ("replicaof", "slaveof")
 """Settings in which a primary differs from its replicas."""
+ONLY_WITH_TLS = ("tls-auth-clients", "tls-ca-cert-file", "tls-cert-file", "tls-key-file")
 SIDECAR = "shardwright:member:sidecar"
 
 
@@ -304,6 +305,8 @@ class Judge:
             )
         for place in members:
             process, fresh_process = (picture.processes[place] for picture in pictures)
+            _keep_only_effects(process.settings)
+            _keep_only_effects(fresh_process.settings)
             has_several = sum(rule.startswith("#") for rule in process.users["default"]) > 1
             if has_several and process.settings.get("requirepass") != fresh_process.settings.get("requirepass"):
                 process.settings["requirepass"] = fresh_process.settings["requirepass"]
@@ -402,6 +405,17 @@ def _without_chance(process, by_chance):
         hashes = [] if name == SIDECAR else sorted(rule for rule in rules if rule.startswith("#"))
         users[name] = [*hashes, *(rule for rule in rules if not rule.startswith("#"))]
     return process._replace(run_id="", settings=settings, users=users)
+
+
+def _keep_only_effects(settings):
+    """A change of TLS needs no restart, so it can leave other values with the same effect as those of a start."""
+    if settings.get("tls-port") == "0":
+        for name in ONLY_WITH_TLS:
+            settings.pop(name, None)
+    if "cluster-port" in settings:
+        client_port = int(settings["tls-port" if settings.get("tls-cluster") == "yes" else "port"])
+        announced, own = int(settings.pop("cluster-announce-bus-port", 0)), int(settings.pop("cluster-port"))
+        settings["the bus port that peers learn"] = announced or own or client_port + 10_000
 
 
 def _file_without_chance(text):
