@@ -260,6 +260,20 @@ def test_with_a_plan_that_was_read_only_its_restarts_are_done() -> None:
     assert len(build.restarted) == 6
 
 
+@pytest.mark.parametrize(("planned", "allowed"), [(False, False), (False, True), (True, False), (True, True)])
+def test_a_saved_plan_restarts_servers_only_if_it_and_its_run_may(planned, allowed):
+    scene = Scene(topology(3, 1), ("valkey", "9.1.1"), ("valkey", "9.1.2"))
+    scene.topology = replace(scene.topology, versions="9.1.2", settings=(("appendonly", "yes"),))
+    transport = scene.cluster.transport()
+    build = Watched(scene.cluster, transport, scene.topology, product="valkey", version="9.1.2", settings=BASE)
+    context = RunContext(transport, scene.cluster.clock, scene.cluster.prober(), restart=planned)
+    seen = preview_plan(scene.topology, context)
+    saved = SavedPlan("test", "", "", "", "", seen.made.fingerprint, seen.basis, tuple(map(str, seen.made.steps)))
+    assert len(saved.restarts) == (6 if planned else 0)
+    converge(scene.topology, replace(context, supervisor=build, restart=allowed), saved_plan=saved)
+    assert len(build.restarted) == (6 if planned and allowed else 0)
+
+
 @pytest.mark.parametrize(("delay", "is_awaited"), [("5", False), ("8", True)], ids=["default", "chosen"])
 def test_a_restarted_replica_does_not_wait_for_others_to_share_its_sync(delay: str, is_awaited: bool) -> None:
     """Until it has synced, its readers get old values."""

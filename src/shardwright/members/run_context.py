@@ -16,6 +16,7 @@ from shardwright.model.drift import Drift
 from shardwright.model.plan import Phase, Step, steps_of
 from shardwright.model.progress import Progress, no_progress
 from shardwright.model.report import Finding
+from shardwright.model.saved_plan import SavedPlan
 from shardwright.model.seat import Seat
 from shardwright.model.wire import Silence
 from shardwright.ports import BusProber, Clock, RequireLock, Supervisor, Transport, no_lock
@@ -94,6 +95,10 @@ class RunContext:
     def with_open_servers(self) -> RunContext:
         """The context while servers await their first password. A run that leaves hosts out must close none by a restart."""
         return self if self.rotation is None or self.rotation.retires else replace(self, restart=False)
+
+    def for_saved_plan(self, saved: SavedPlan) -> RunContext:
+        """The context in which `saved` was made. The hosts were not asked, and restarts may have been forbidden."""
+        return replace(self, supervisor=None, restart=self.restart and bool(saved.restarts))
 
     def announce(self, steps: Sequence[Step]) -> None:
         """Warn of what clients will notice of these steps. Call it before the first of them is taken."""

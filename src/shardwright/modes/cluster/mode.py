@@ -134,7 +134,7 @@ class ClusterMode:
         from shardwright.members.replication.stale_plan import refuse_stale_plan
         from shardwright.modes.cluster.control.run import preview_plan
 
-        seen = preview_plan(self._reached(context), replace(context, supervisor=None))
+        seen = preview_plan(self._reached(context), context.for_saved_plan(saved))
         refuse_stale_plan(saved, seen.basis, seen.made)
 
     def vanished(self, transport: Transport) -> list[Vanished]:

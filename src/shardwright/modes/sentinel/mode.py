@@ -121,7 +121,7 @@ class SentinelMode:
 
     def check_saved_plan(self, context: RunContext, saved: SavedPlan) -> None:
         """See `Mode.check_saved_plan`."""
-        seen = self.preview_plan(replace(context, supervisor=None))
+        seen = self.preview_plan(context.for_saved_plan(saved))
         refuse_stale_plan(saved, seen.basis, seen.made)
 
     def vanished(self, transport: Transport) -> list[Vanished]:

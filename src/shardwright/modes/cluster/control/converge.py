@@ -149,13 +149,13 @@ def converge(
     topology, state = refit(topology, first, context.transport)
     topology = with_used_spares(topology, state, context.transport, context.allowed)
     state = wait_for_forget_ban(topology, state, context)
-    _refuse_stale(saved_plan, topology, replace(state, differing=differing))
+    _refuse_stale(saved_plan, topology, replace(state, differing=differing), context)
     with_defaults, known = restart_needs(topology, state, context.supervisor, context.transport)
     if with_defaults != topology:
         topology, state = with_defaults, read_state(with_defaults, context.transport)
     if still_settling(state) and not still_settling(first):  # a failover began between two looks
         topology, state = refit(topology, await_views(topology, context), context.transport)
-        _refuse_stale(saved_plan, topology, replace(state, differing=differing))
+        _refuse_stale(saved_plan, topology, replace(state, differing=differing), context)
     if context.restart:
         refuse_upgrade_path(state.views, known.starts)
     consented = known if saved_plan is None else known.only(saved_plan.restarts)
@@ -190,9 +190,10 @@ def spread_primaries(outcome: Outcome, whole: ClusterState, context: RunContext)
     return outcome.state
 
 
-def _refuse_stale(saved_plan: SavedPlan | None, topology: Topology, state: ClusterState) -> None:
+def _refuse_stale(saved_plan: SavedPlan | None, topology: Topology, state: ClusterState, context: RunContext) -> None:
     if saved_plan is not None:
-        refuse_stale_plan(saved_plan, basis(topology, state), plan(topology, outdated_by_view(topology, state)))
+        expected = outdated_by_view(topology, state) if context.for_saved_plan(saved_plan).restart else state
+        refuse_stale_plan(saved_plan, basis(topology, state), plan(topology, expected))
 
 
 def _phases(

@@ -130,7 +130,7 @@ def _foreseen(
     state = replace(state, differing=with_allowed_copies(comparison.differing, comparison.links, context.allowed))
     basis_of = basis(fitted, state)
     if context.supervisor is None:
-        expected = outdated_by_view(fitted, state)
+        expected = outdated_by_view(fitted, state) if context.restart else state
     else:
         fitted, known = restart_needs(fitted, state, context.supervisor, transport)
         state = known.with_dropped_settings(fitted, state)
@@ -237,7 +237,7 @@ def _admit(topology: Topology, context: RunContext, saved_plan: SavedPlan | None
     if rotation is None:
         return False
     if saved_plan is not None and any(rotation.forecast(rotation.survey(topology.living))[0]):
-        seen = preview_plan(topology, replace(context, supervisor=None))
+        seen = preview_plan(topology, context.for_saved_plan(saved_plan))
         refuse_stale_plan(saved_plan, seen.basis, seen.made)
     return rotation.admit(topology.living, context.progress)
 
