@@ -34,3 +34,18 @@ def await_replication(primary, replicas: int) -> None:
         return sum(link.get("state") == "online" and link["offset"] >= offset for link in links) >= replicas
 
     wait_for(have_confirmed, f"{replicas} replicas have confirmed the offset {offset}")
+
+
+def await_files(*servers) -> None:
+    """Wait until a kill would cost these servers none of the writes that they have now. A power cut still may.
+
+    While an fsync runs, a server confirms writes and keeps them in memory. After a full copy, the append-only file of
+    a replica counts only once it is rewritten.
+    """
+    unwritten = ("aof_buffer_length", "aof_rewrite_in_progress", "aof_rewrite_scheduled")
+
+    def are_written() -> bool:
+        infos = (server.info("persistence") for server in servers)
+        return not any(info.get(name) for info in infos for name in unwritten)
+
+    wait_for(are_written, "the append-only files have all writes")

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from tests.kit.loopback.crash_cluster import Cluster
-from tests.kit.waiting import wait_for
 
 KEYS = 300
 
@@ -11,8 +10,7 @@ KEYS = 300
 def write_to_disks(made: Cluster) -> None:
     """Write to the first shard, and wait until both members have it on disk."""
     made.write(0, KEYS)
-    for number in (0, 3):
-        wait_for(lambda number=number: not made.client(number).info()["aof_rewrite_in_progress"], "it has its file")
-        if not made.made.spec.persistence.aof:
+    if not made.made.spec.persistence.aof:
+        for number in (0, 3):
             made.client(number).save()
     made.wait_for_files(0, 3)

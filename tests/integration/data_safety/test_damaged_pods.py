@@ -13,7 +13,7 @@ import redis
 from tests.kit.engines.releases import NAMES, release_cases, releases
 from tests.kit.failures.aside import garble, sets_of
 from tests.kit.pods.loopback_pods import PASSWORD, LoopbackPods, Pod, loopback_pods
-from tests.kit.waiting import wait_for
+from tests.kit.waiting import await_files, wait_for
 
 from shardwright.platforms.survey_script import DiskVerb, disk_command
 
@@ -34,6 +34,7 @@ def filled(made: LoopbackPods) -> LoopbackPods:
     with client(made) as writer:
         writer.mset_nonatomic(KEYS)
     wait_for(lambda: sum(pod.client.dbsize() for pod in made.all) == 2 * len(KEYS), "replicas with all keys")
+    await_files(*(pod.client for pod in made.all))
     return made
 
 
@@ -113,6 +114,7 @@ def test_the_last_copy_keeps_its_slots_and_the_keys_of_a_move(made: LoopbackPods
     source.ask("CLUSTER", "SETSLOT", slot, "MIGRATING", ids[1])
     source.ask("MIGRATE", target.address, made.port, key, 0, 20000, "AUTH", PASSWORD)
     keys = target.client.dbsize()
+    await_files(target.client)
     replica.kill()
     cut_node_list(target)
     made.start(target)

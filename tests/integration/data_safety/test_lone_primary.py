@@ -48,6 +48,7 @@ def require_return_as_replica(made):
 def test_it_takes_no_write_while_the_others_are_stopped(tmp_path, binary):
     with cluster(tmp_path / "host", binary, EVERYSEC) as made:
         replace_for_a_week(made, signal.SIGKILL)
+        made.wait_for_files(*OTHERS)
         made.kill(*OTHERS)
         made.start(0)
         require_no_writes(made.client(0))

@@ -25,7 +25,7 @@ from tests.kit.projects.fixtures import local
 from tests.kit.projects.local_cluster import Local, read_until
 from tests.kit.traffic.login_writer import knocking
 from tests.kit.traffic.writer import Told, writing
-from tests.kit.waiting import await_replication, wait_for
+from tests.kit.waiting import await_files, await_replication, wait_for
 
 from shardwright.platforms.hosts.control.lock import HEARTBEAT_SECONDS
 
@@ -604,6 +604,7 @@ def test_lost_and_damaged_lists_of_nodes_come_back_from_their_copies(local: Loca
     assert [path.stat().st_mode & 0o777 for path in copies] == [0o600] * 6
     assert all(f"{node} " in path.read_text() for node, path in zip(before, copies, strict=True))
     lists = [local.base / f"data/{local.name}/{port}/nodes.conf" for port in local.ports]
+    await_files(*(client("127.0.0.1", port) for port in local.ports))
     for pid in local.pids():
         os.kill(int(pid), signal.SIGKILL)
     wait_for(lambda: not local.servers())
@@ -640,6 +641,7 @@ def test_an_identity_that_answers_elsewhere_is_not_restored(local: Local) -> Non
     assert local.run().proved
     pairs, before = fills(local), ids(local)
     lists = [local.base / f"data/{local.name}/{port}/nodes.conf" for port in local.ports]
+    await_files(*(client("127.0.0.1", port) for port in local.ports))
     for n in (0, 3):
         os.kill(int(local.pids()[n]), signal.SIGKILL)
     wait_for(lambda: len(local.servers()) == 4)

@@ -19,7 +19,7 @@ from tests.kit.ports import block
 from tests.kit.projects.environments import logs_in
 from tests.kit.repeating import repeating
 from tests.kit.traffic.writer import writing
-from tests.kit.waiting import wait_for
+from tests.kit.waiting import await_files, wait_for
 
 from shardwright.adapters.clock import RealClock
 from shardwright.errors import ApplyError, PlanError
@@ -142,6 +142,7 @@ def test_only_the_steps_of_a_saved_plan_run(machine: Machine) -> None:
 @releases("valkey-9.1", long=("redis-7.0",))
 def test_all_restart_with_new_addresses(machine: Machine) -> None:
     form(machine)
+    await_files(*map(machine.at, machine.ports))
     for port in [*machine.running]:
         machine.kill(port)
     machine.address = "127.0.0.2"

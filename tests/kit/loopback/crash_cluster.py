@@ -22,7 +22,7 @@ from tests.kit.loopback.blueprint_site import Site, connect, site
 from tests.kit.loopback.promotions import promote_newest
 from tests.kit.loopback.servers import LocalAddresses
 from tests.kit.ports import block
-from tests.kit.waiting import wait_for
+from tests.kit.waiting import await_files, wait_for
 
 from shardwright.adapters.clock import RealClock
 from shardwright.adapters.resp import RespTransport
@@ -237,15 +237,8 @@ class Cluster:
         wait_for(lambda: not self.in_step(replica), "the link is down")
 
     def wait_for_files(self, *numbers: int) -> None:
-        """Wait until the append-only files have every write.
-
-        While an fsync is slow, servers delay their writes to the file.
-        """
-        wait_for(lambda: not any(self.held_back(n) for n in numbers), "the files are written")
-
-    def held_back(self, number: int) -> int:
-        """Bytes that are not in the append-only file yet."""
-        return int(self.client(number).info("persistence").get("aof_buffer_length", 0))
+        """Wait until the append-only files of these members have every write."""
+        await_files(*map(self.client, numbers))
 
     def kill(self, *numbers: int) -> None:
         """Kill these servers at the same moment."""

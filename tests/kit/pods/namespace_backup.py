@@ -11,6 +11,7 @@ from copy import deepcopy
 from pathlib import Path
 
 from tests.kit.pods.deployment import Pods
+from tests.kit.waiting import await_files
 
 KINDS = (
     "persistentvolumeclaims,serviceaccounts,roles,rolebindings,secrets,configmaps,pods,replicasets,services,"
@@ -26,6 +27,7 @@ class NamespaceBackup:
 
     def __init__(self, pods: Pods) -> None:
         self.pods, self.volumes = pods, {}
+        await_files(*pods.clients())
         found = json.loads(pods.kubectl("get", KINDS, "--output=json", "--show-managed-fields"))["items"]
         self.objects = [one for one in found if one["metadata"]["name"] not in OF_KUBERNETES]
         for volume in json.loads(pods.kubectl("get", "pv", "--output=json"))["items"]:
