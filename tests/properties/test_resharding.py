@@ -184,6 +184,28 @@ def test_a_replica_that_follows_the_slots_of_its_primary_goes_where_the_plan_say
     assert promised.items() <= primaries(world).items()
 
 
+def test_a_drained_spare_still_joins_the_shard_that_needs_its_zone() -> None:
+    """`place` makes h7 a spare, but the second shard needs its zone. Once its slots have moved, it is an idle spare."""
+    world, wanted = formed(placed(spec(10, 7, 0, {3, 6}))), placed(spec(10, 3, 1, {0, 2, 9}))
+    _, printed = planned(wanted, world)
+    assert "h7" in {step.node.host for step in printed.steps if isinstance(step, Replicate)}
+    assert_the_rest_is_as_printed(world, wanted, printed)
+
+
+def test_replicas_that_join_before_a_drain_do_not_change_where_the_drained_nodes_go() -> None:
+    """h9 becomes a replica first, in another shard than the next free one, so that each shard has two zones."""
+    world, wanted = formed(placed(spec(10, 9, 0, ()))), placed(spec(10, 3, 2, {3}))
+    _, printed = planned(wanted, world)
+    assert_the_rest_is_as_printed(world, wanted, printed)
+
+
+def test_the_replica_of_a_drained_node_follows_it_into_a_full_shard() -> None:
+    """h7 is to become a spare. Until its reset, it is a third replica of the primary that h6 joins."""
+    world, wanted = formed(placed(spec(10, 4, 1, {0, 1}))), placed(spec(10, 3, 2, ()))
+    _, printed = planned(wanted, world)
+    assert_the_rest_is_as_printed(world, wanted, printed)
+
+
 def test_a_plan_that_resets_replicas_shows_the_slots_that_move_to_them() -> None:
     """Three shards with a replica each become six without: whoever allows the resets must know what they are for."""
     world, wanted = formed(placed(spec(6, 3, 1, ()))), placed(spec(6, 6, 0, ()))
@@ -212,8 +234,9 @@ def test_all_hosts_are_replaced_at_once(replicas: int) -> None:
 def assert_the_rest_is_as_printed(world: Stepwise, wanted: Topology, printed: Plan) -> None:
     """Holds for the run, which fits the topology once, and for a new run after any phase.
 
-    A replica follows by itself whoever takes all slots of its primary at once. That may be what a later step asks for.
-    If not, a shard has a replica too many, and a new run may keep another one than this run does.
+    A replica follows by itself whoever takes all slots of its primary at once, or becomes the primary of its primary.
+    That may be what a later step asks for. If not, a shard has a replica too many, and a new run may keep another one
+    than this run does.
     """
     fitted, _ = planned(wanted, world)
     strayed = False
@@ -232,7 +255,8 @@ def assert_the_rest_is_as_printed(world: Stepwise, wanted: Topology, printed: Pl
         ]
         rest = plan(fitted, world.state(fitted))
         assert steps_of(rest) == steps_of(replace(printed, phases=tuple(left)))
-        strayed |= phase.name == "move slots" and bool(followed)
+        ordered = {(step.node, step.primary_id) for step in phase.steps if isinstance(step, Replicate)}
+        strayed |= phase.name in {"move slots", "replicate"} and bool(followed - ordered)
         assert strayed or steps_of(planned(wanted, world)[1]) == steps_of(rest)
         printed = rest
 

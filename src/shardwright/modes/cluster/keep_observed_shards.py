@@ -49,7 +49,7 @@ def _fitted(topology: Topology, state: ClusterState) -> Topology:
     if any(seat.shard for seat in topology.nodes):
         return topology
     state = after_promotions(state)
-    members = [s for s in topology.spares if not s.leaving and _has_role(s, state)]
+    members = [s for s in topology.spares if not s.leaving and _may_join_shard(s, topology, state)]
     stopped = _stopped_outside(state).intersection(topology.nodes)
     if not stopped:
         return _fitted_to([*topology.nodes, *members], topology, state)
@@ -109,10 +109,11 @@ def _fitted_to(pool: Sequence[Seat], topology: Topology, state: ClusterState) ->
         leaders.append(_newcomer(topology, leaders, free, state))
         free.remove(leaders[-1])
     teams = _teams(topology, leaders, pool, state)
-    kept = {node for team in teams.values() for node in team}
-    _fill(topology, pool, teams)
-    # A replica that changes its shard takes a full copy, so it does that only on request.
-    mix_zones([*teams.values()], [*_free(pool, teams)], leaders if topology.moves_replicas else kept)
+    _complete(topology, pool, teams)
+    if late := _joining_late(teams, state):
+        # A new plan finds the other members in their shards. So choose the places of these as that plan will.
+        teams = {name: [seat for seat in team if seat not in late] for name, team in teams.items()}
+        _complete(topology, pool, teams)
     taken = {node for team in teams.values() for node in team}
     shards = tuple(replace(s, members=tuple(teams[s.name])) for s in topology.shards)
     return replace(
@@ -122,10 +123,36 @@ def _fitted_to(pool: Sequence[Seat], topology: Topology, state: ClusterState) ->
     )
 
 
-def _has_role(spare: Seat, state: ClusterState) -> bool:
-    """A spare that only redirects clients must not take the place of a member that is down."""
+def _complete(topology: Topology, pool: Sequence[Seat], teams: Teams) -> None:
+    """Add the missing members, and give each shard two zones if possible."""
+    leaders = {team[0] for team in teams.values()}
+    kept = {node for team in teams.values() for node in team}
+    _fill(topology, pool, teams)
+    # A replica that changes its shard takes a full copy, so it does that only on request.
+    mix_zones([*teams.values()], [*_free(pool, teams)], leaders if topology.moves_replicas else kept)
+
+
+def _joining_late(teams: Teams, state: ClusterState) -> set[Seat]:
+    """The members that join their shards only after slots have moved: nodes that are drained, and their replicas."""
+    leaders = {team[0] for team in teams.values()}
+    drained = {node.id for seat, node in state.nodes.items() if node.slots and seat not in leaders}
+    replicas = [seat for team in teams.values() for seat in team[1:]]
+    return {seat for seat in replicas if seat in state.nodes and state.data_of(seat) in drained}
+
+
+def _may_join_shard(spare: Seat, topology: Topology, state: ClusterState) -> bool:
+    """Whether a shard may take this spare.
+
+    An idle one counts, or a shard would lose the spare that it was given as soon as that is drained. But a spare that
+    only redirects clients must not take the place of a member that is down.
+    """
     node = state.nodes.get(spare)
-    return node is not None and (not node.idle or bool(state.replicas_of(node)))
+    if node is None:
+        return False
+    if not node.idle or state.replicas_of(node):
+        return True
+    silent_members = state.absent.keys() - _stopped_outside(state)
+    return not (state.silences or silent_members or topology.down)
 
 
 def _leading(pool: Iterable[Seat], shards: int, state: ClusterState) -> list[Seat]:
