@@ -129,6 +129,10 @@ def test_config_is_disabled_without_a_user_and_comes_back(local, mode, password)
             assert client.config_get("hz") == {"hz": "30"}
         assert not logs_in("127.0.0.1", port, password or "shardwright:open", "shardwright:member:operator")
     if mode == "sentinel":
+        for port in ports:
+            assert not logs_in(
+                "127.0.0.1", port + 20_000, password or "shardwright:open", "shardwright:member:operator"
+            )
         fail_over(local, password)
 
 

@@ -156,8 +156,6 @@ def password_commands(step: Step, name: str, security: Security) -> tuple[Comman
 
     `sentinel-pass`, the password for other Sentinels, is set last. If it is the new one, the whole step was done.
     """
-    login = sent_login(security)
-    assert login is not None
     match step:
         case AdmitPassword() | RetirePassword(closing=True):
             return admit_commands(security)
@@ -168,10 +166,12 @@ def password_commands(step: Step, name: str, security: Security) -> tuple[Comman
         case LimitUsers(users=names):
             return *users.limit_commands(sentinel_security(security), names), *alias_commands(security, names)
         case TellPassword():
+            login = sent_login(security)
+            user, password = (login.user, login.password) if login is not None else ("", "")
             return (
-                ("SENTINEL", "SET", name, "auth-user", login.user, "auth-pass", login.password),
-                ("SENTINEL", "CONFIG", "SET", "sentinel-user", login.user),
-                ("SENTINEL", "CONFIG", "SET", "sentinel-pass", login.password),
+                ("SENTINEL", "SET", name, "auth-user", user, "auth-pass", password),
+                ("SENTINEL", "CONFIG", "SET", "sentinel-user", user),
+                ("SENTINEL", "CONFIG", "SET", "sentinel-pass", password),
             )
         case RenewLogin(owner=owner):
             for_peers = ("SENTINEL", "CONFIG", "SET", "sentinel-pass", password_of(owner, security))

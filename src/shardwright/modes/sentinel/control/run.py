@@ -53,7 +53,6 @@ from shardwright.modes.sentinel.fingerprint import basis
 from shardwright.modes.sentinel.observed_copies import observed_copies
 from shardwright.modes.sentinel.plan import changed_setting_hazards, plan, refuse_other_names, refuse_silent
 from shardwright.modes.sentinel.prices import price
-from shardwright.modes.sentinel.sentinel_users import sent_login
 from shardwright.modes.sentinel.standalone import refuse_watched
 from shardwright.modes.sentinel.state import State, incomplete
 from shardwright.modes.sentinel.switchover import with_early_expiry
@@ -212,8 +211,7 @@ def _admit(topology: Topology, context: RunContext) -> bool:
         for before_files in (True, False):  # the order of the plan, also in a run that writes no files
             with context.recording_rotation():
                 context.rotation.admit(topology.all_servers, context.progress, before_files=before_files)
-            if sent_login(context.security) is not None:
-                sentinel_passwords.admit(topology, context, context.rotation, before_files=before_files)
+            sentinel_passwords.admit(topology, context, context.rotation, before_files=before_files)
     return logins.has_open_servers
 
 
@@ -227,8 +225,7 @@ def _retire(topology: Topology, context: RunContext, reviewed: Collection[str] |
         return
     if reviewed is not None and unreviewed(sentinel_passwords.forecast(topology, context).after, reviewed):
         return
-    if sent_login(rotation.security) is not None:
-        sentinel_passwords.retire(topology, context, rotation)
+    sentinel_passwords.retire(topology, context, rotation)
     with context.recording_rotation():
         rotation.retire(topology.all_servers, context.progress, read=reviewed)
 

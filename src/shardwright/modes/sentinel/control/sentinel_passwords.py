@@ -61,7 +61,7 @@ def survey(topology: Topology, rotation: Rotation) -> Survey:
         ObservationError: ``password-refused``: a Sentinel accepts no password of `cluster.yml`.
     """
     found = read_sentinels(topology.all_sentinels, rotation)
-    if found.refusing:
+    if found.refusing and sent_login(rotation.security) is not None:
         raise refused(found.refusing, rotation.security)
     return found
 
@@ -73,15 +73,19 @@ def read_sentinels(seats: Iterable[Seat], rotation: Rotation) -> Survey:
 
 def _standing(replies: Sequence[Reply], security: Security, *, after_leak: bool = False) -> AuthState:
     member = security.member_user(Role.SENTINEL)
-    login = sent_login(security)
-    assert login is not None
     users, used = listed_users(replies), parse_settings(replies[1])
     name, password = used.get("sentinel-user", ""), used.get("sentinel-pass", "")
     if after_leak:
         users, password = without_leak(users, name, password, security)
+    standing, login = sentinel_standing(users, security), sent_login(security)
+    if login is None:
+        # It needs no login, but must give up one whose user is to be turned off.
+        uses_right_login = name not in standing.to_limit
+    else:
+        uses_right_login = (name, password) == (login.user, login.password.reveal())
     return replace(
-        sentinel_standing(users, security),
-        replicates=(name, password) == (login.user, login.password.reveal()),
+        standing,
+        replicates=uses_right_login,
         uses_previous=is_previous_login(member, name, password),
         leaked_login=login_owner(name, password, users, security),
     )
@@ -165,10 +169,7 @@ def forecast(topology: Topology, context: RunContext) -> Forecast:
     rotation.refuse_unknown_rules(servers)
     if servers.open:
         context = context.with_open_servers()
-    if sent_login(rotation.security) is None:
-        context = replace(context, transport=rotation.transport_with_working_logins(servers))
-        return Forecast(context, *rotation.forecast(servers))
-    if servers.refusing:
+    if servers.refusing and sent_login(rotation.security) is not None:
         raise refused(servers.refusing, rotation.security)
     sentinels = survey(topology, rotation)
     of_servers, after = rotation.forecast(servers)
