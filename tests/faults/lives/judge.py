@@ -27,7 +27,7 @@ CATCH_UP = 30
 OF_THE_ROLE = ("replicaof", "slaveof")
 """Settings in which a primary differs from its replicas."""
 ONLY_WITH_TLS = ("tls-auth-clients", "tls-ca-cert-file", "tls-cert-file", "tls-key-file")
-SIDECAR = "shardwright:member:sidecar"
+SIDECAR, STRANGER = "shardwright:member:sidecar", "shardwright:member:stranger"
 
 
 class Fault(Exception):
@@ -305,13 +305,17 @@ class Judge:
             )
         for place in members:
             process, fresh_process = (picture.processes[place] for picture in pictures)
-            _keep_only_effects(process.settings)
-            _keep_only_effects(fresh_process.settings)
+            for one in (process, fresh_process):
+                _keep_only_effects(one.settings)
+                _drop_needless_denials(one.users)
             has_several = sum(rule.startswith("#") for rule in process.users["default"]) > 1
             if has_several and process.settings.get("requirepass") != fresh_process.settings.get("requirepass"):
                 process.settings["requirepass"] = fresh_process.settings["requirepass"]
                 self.excuse("two-passwords")
             self._forget_former_logins(spec, process.users, fresh_process.users)
+            # On the fakes, Sentinels have no identity. So only a server that has started without them has this user.
+            if not self.site.has("real") and spec.mode == "sentinel":
+                process.users.pop(STRANGER, None)
             for name, value in self.set_by_hand.items():
                 if process.settings.get(name) == value and not spec.get(f"settings.{name}"):
                     process.settings[name] = fresh_process.settings[name]
@@ -416,6 +420,14 @@ def _keep_only_effects(settings):
         client_port = int(settings["tls-port" if settings.get("tls-cluster") == "yes" else "port"])
         announced, own = int(settings.pop("cluster-announce-bus-port", 0)), int(settings.pop("cluster-port"))
         settings["the bus port that peers learn"] = announced or own or client_port + 10_000
+
+
+def _drop_needless_denials(users):
+    """A command that was once disabled may still be named in the rules of a user who lacks its whole category."""
+    for rules in users.values():
+        for command in ("flushall", "keys"):
+            if "-@dangerous" in rules and f"+{command}" not in rules and f"-{command}" in rules:
+                rules.remove(f"-{command}")
 
 
 def _file_without_chance(text):
