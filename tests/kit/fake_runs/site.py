@@ -36,6 +36,7 @@ from shardwright.model.start_state import StartState
 from shardwright.platforms.hosts.changes.actions import StartInstances
 from shardwright.platforms.hosts.changes.meanings import meaning
 from shardwright.platforms.hosts.changes.plan import Change, Stage
+from shardwright.platforms.hosts.changes.power import start_changes
 from shardwright.platforms.hosts.changes.removal import unused_certificates
 from shardwright.platforms.hosts.control.host_access import HostInspection
 from shardwright.platforms.hosts.platform import HostsPlatform
@@ -80,10 +81,13 @@ class FakeSite(HostsInTurn):
     def forecast(self) -> tuple[PlaceForecast, ...]:
         """Only the files and the starts: fake hosts need nothing else."""
         self.look()
-        places = []
+        places, former_spares = [], self._former_spares()
         for host in self.included:
             wanted = [*host.wanted().of(Stage.FILES)]
             wanted += (one for one in host.wanted().changes if isinstance(one.action, StartInstances))
+            # `wanted` starts no installed server here, because the fake data directories have no marks.
+            blueprint = self.blueprints[host.spec.name]
+            wanted += start_changes(blueprint, [one for one in blueprint.servers if one.seat in former_spares])
             texts = tuple(meaning(change, *host.blueprint_and_state) for change in wanted)
             running = tuple(one.seat.name for one in self._processes_on(host.spec.name) if one.running)
             places.append(PlaceForecast(host.spec.name, texts, running=running))
@@ -121,7 +125,12 @@ class FakeSite(HostsInTurn):
 
     def new_processes(self) -> Collection[str]:
         new = [seat for seat in self.wanted if seat not in self.hosts.started_with]
-        return [seat.name for seat in (*new, *needed_spares(self))]
+        return [seat.name for seat in (*new, *self._former_spares(), *needed_spares(self))]
+
+    def _former_spares(self) -> list[Seat]:
+        """The stopped spares of a spec that has no spares any more."""
+        installed = [self.hosts.processes[seat] for seat in self.wanted if seat in self.hosts.started_with]
+        return [one.seat for one in installed if is_alone(one) and not self._has_left(one)]
 
     def needs_survey(self) -> bool:
         return self.hosts.is_surveyed and not all(one.running or self._has_left(one) for one in self._servers())

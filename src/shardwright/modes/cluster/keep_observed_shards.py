@@ -13,7 +13,7 @@ servers these are depends on the cluster's past, so `place` may have given a sha
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
 
 from shardwright.model.seat import Seat
@@ -127,7 +127,7 @@ def _complete(topology: Topology, pool: Sequence[Seat], teams: Teams) -> None:
     """Add the missing members, and give each shard two zones if possible."""
     leaders = {team[0] for team in teams.values()}
     kept = {node for team in teams.values() for node in team}
-    _fill(topology, pool, teams)
+    _fill(topology, pool, teams, kept)
     # A replica that changes its shard takes a full copy, so it does that only on request.
     mix_zones([*teams.values()], [*_free(pool, teams)], leaders if topology.moves_replicas else kept)
 
@@ -223,17 +223,19 @@ def _newcomer(topology: Topology, leaders: Iterable[Seat], free: Iterable[Seat],
     return min(free, key=strain)
 
 
-def _fill(topology: Topology, pool: Iterable[Seat], teams: Teams) -> None:
+def _fill(topology: Topology, pool: Iterable[Seat], teams: Teams, kept: Collection[Seat]) -> None:
     """Fill every shard to its size.
 
     It first uses the shard's own members by `place`, then free nodes in other domains. Then replicas of other shards
-    change places. At last, it uses any free node.
+    change places: those that it has just added, and only if that is not enough, the `kept` ones. At last, it uses any
+    free node.
     """
     pool = list(pool)
     available = set(pool)
     for members, spread in ((None, topology.spread), (pool, topology.spread), (pool, "none")):
         if spread != topology.spread:
-            _make_room(topology, pool, teams)
+            _make_room(topology, pool, teams, fixed=kept)
+            _make_room(topology, pool, teams, fixed=())
         for shard in topology.shards:
             team = teams[shard.name]
             for node in [*_free(shard.members if members is None else members, teams)]:
@@ -241,11 +243,11 @@ def _fill(topology: Topology, pool: Iterable[Seat], teams: Teams) -> None:
                     team.append(node)
 
 
-def _make_room(topology: Topology, pool: Iterable[Seat], teams: Teams) -> None:
+def _make_room(topology: Topology, pool: Iterable[Seat], teams: Teams, fixed: Collection[Seat]) -> None:
     sizes = {shard.name: len(shard.members) for shard in topology.shards}
     for node in [*_free(pool, teams)]:
         if any(len(team) < sizes[name] for name, team in teams.items()):
-            _settle(node, sizes, teams, topology.spread, {node}, CHANGES)
+            _settle(node, sizes, teams, topology.spread, {node, *fixed}, CHANGES)
 
 
 def _settle(node: Seat, sizes: Mapping[str, int], teams: Teams, spread: str, moved: set[Seat], changes: int) -> bool:
