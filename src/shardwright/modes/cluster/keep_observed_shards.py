@@ -13,8 +13,9 @@ servers these are depends on the cluster's past, so `place` may have given a sha
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
+from itertools import product
 
 from shardwright.model.seat import Seat
 from shardwright.modes.cluster.living_members import living_topology
@@ -22,13 +23,16 @@ from shardwright.modes.cluster.observation import Role
 from shardwright.modes.cluster.state import ClusterState, NodeState
 from shardwright.modes.cluster.survivors import after_promotions
 from shardwright.modes.cluster.topology import Shard, Topology
-from shardwright.modes.cluster.two_zones import mix_zones
+from shardwright.modes.cluster.two_zones import is_in_one_zone, mix_zones
 
 CHANGES = 4
 """Maximum number of replicas that change places to make room for one node."""
 
 Teams = dict[str, list[Seat]]
 """The members that each shard has so far, by the shard's name. The primary comes first."""
+
+Fits = Callable[[Seat, Sequence[Seat]], bool]
+"""Whether a node may be in a shard with these other members."""
 
 
 def keep_observed_shards(topology: Topology, state: ClusterState) -> Topology:
@@ -93,8 +97,7 @@ def _is_spread(topology: Topology) -> bool:
     for shard in topology.shards:
         if len({_domain(seat, topology.spread) for seat in shard.members}) < len(shard.members):
             return False
-        is_in_one_zone = len(shard.members) > 1 and len({seat.zone for seat in shard.members}) == 1
-        if has_zones and is_in_one_zone and topology.moves_replicas:
+        if has_zones and topology.moves_replicas and len(shard.members) > 1 and is_in_one_zone(shard.members):
             return False
     return True
 
@@ -244,31 +247,41 @@ def _fill(topology: Topology, pool: Iterable[Seat], teams: Teams, kept: Collecti
 
 
 def _make_room(topology: Topology, pool: Iterable[Seat], teams: Teams, fixed: Collection[Seat]) -> None:
+    """Settle free nodes with few changes. Of equally many, prefer those that leave no shard in one zone."""
     sizes = {shard.name: len(shard.members) for shard in topology.shards}
-    for node in [*_free(pool, teams)]:
-        if any(len(team) < sizes[name] for name, team in teams.items()):
-            _settle(node, sizes, teams, topology.spread, {node, *fixed}, CHANGES)
+
+    def is_apart(node: Seat, others: Sequence[Seat]) -> bool:
+        return _apart(node, others, topology.spread)
+
+    def is_in_two_zones(node: Seat, others: Sequence[Seat]) -> bool:
+        return is_apart(node, others) and not is_in_one_zone([node, *others])
+
+    for changes, fits in product(range(1, CHANGES + 1), (is_in_two_zones, is_apart)):
+        for node in [*_free(pool, teams)]:
+            if all(len(team) >= sizes[name] for name, team in teams.items()):
+                return
+            _settle(node, sizes, teams, fits, {node, *fixed}, changes)
 
 
-def _settle(node: Seat, sizes: Mapping[str, int], teams: Teams, spread: str, moved: set[Seat], changes: int) -> bool:
-    """Find a place for `node` in a shard where it shares no domain.
+def _settle(node: Seat, sizes: Mapping[str, int], teams: Teams, fits: Fits, moved: set[Seat], changes: int) -> bool:
+    """Find a place for `node` in a shard that it `fits`.
 
     If there is none, it takes the place of a replica that finds another one (an augmenting path). If that fails,
     nothing changes.
     """
     for name, team in teams.items():
-        if len(team) < sizes[name] and _apart(node, team, spread):
+        if len(team) < sizes[name] and fits(node, team):
             team.append(node)
             return True
     if not changes:
         return False
     for team in teams.values():
         for at, member in enumerate(team[1:], start=1):
-            if member in moved or not _apart(node, [*team[:at], *team[at + 1 :]], spread):
+            if member in moved or not fits(node, [*team[:at], *team[at + 1 :]]):
                 continue
             moved.add(member)
             team[at] = node
-            if _settle(member, sizes, teams, spread, moved, changes - 1):
+            if _settle(member, sizes, teams, fits, moved, changes - 1):
                 return True
             team[at] = member
     return False
