@@ -33,6 +33,7 @@ def implied_consents(verb, old, new):
         "disconnects-clients": changes(*logins, "haproxy", "tls") or new.members < new.servers,
         "closes-used-port": changes("tls", "haproxy", "exporter"),
         "drops-last-replica": old.replicas > new.replicas == 0,
+        "moves-most-slots": changes("leaving"),  # after failovers, that host may have most primaries
         "switches-to-valkey": old.engine[0] != new.engine[0],
         "serves-partial-data": verb == "restore",
     }
