@@ -110,24 +110,26 @@ def test_a_removed_cache_starts_empty(made: Local, mode: str, before: str, after
 
 
 @long
-def test_the_switch_itself_retires_the_files(made: Local) -> None:
+@pytest.mark.parametrize(
+    ("before", "files"), [(AOF, ["appendonlydir", "dump.rdb"]), (SNAPSHOTS, ["dump.rdb"])], ids=["aof", "snapshots"]
+)
+def test_the_switch_itself_retires_the_files(made: Local, before: str, files: list[str]) -> None:
     servers = Servers(made, "standalone")
-    servers.fill(AOF)
+    servers.fill(before)
     servers.switch_and_write(NOTHING)
     assert servers.keys() == ["kept", "later"]
-    (retired,) = made.base.glob("data/*/*/retired")
-    assert sorted(path.name for path in retired.iterdir()) == ["appendonlydir", "dump.rdb"]
     servers.run("stop", "--allow", LOSS)
     servers.run("start")
     assert servers.keys() == []
+    (retired,) = made.base.glob("data/*/*/retired")
+    assert sorted(path.name for path in retired.iterdir()) == files
 
 
 @long
 @pytest.mark.parametrize("mode", ["standalone", "cluster"])
 def test_a_cache_that_is_down_gets_persistence_and_starts_empty(made: Local, mode: str) -> None:
     servers = Servers(made, mode)
-    servers.fill(SNAPSHOTS)
-    servers.switch_and_write(NOTHING)
+    servers.fill(NOTHING)
     made.end()
     servers.deploy(AOF, "--allow", "starts-empty")
     assert servers.keys() == []

@@ -108,6 +108,7 @@ class FakeSite(HostsInTurn):
 
     switches_together = HostSite.switches_together
     save_settings = HostSite.save_settings
+    retire_old_files = HostSite.retire_old_files
     power = HostSite.power
     data = HostSite.data
 
@@ -200,6 +201,7 @@ class FakeSite(HostsInTurn):
 
         self.change("Remove certificates", lambda host: unused_certificates(*host.blueprint_and_state))
         self.change("Finish configuration", deferred_files)
+        self.retire_old_files()
 
     def started(self) -> dict[Seat, StartState]:
         return {

@@ -724,11 +724,6 @@ class HostSite(RunHosts, FiltersBus, KeepsDisks, KeepsLook, OffersRoll, StartsSe
             self.access.look(host)
             return without_untried(host.wanted(settled=True).of(Stage.FILES), *host.blueprint_and_state)
 
-        def old_files(host: HostInspection) -> Sequence[Change]:
-            if host.deferred:  # its configuration is final only now
-                self.access.look(host)
-            return [Change(Stage.FILES, *change) for change in retired_files.after_proof(*host.blueprint_and_state)]
-
         def former_members(host: HostInspection) -> Sequence[Change]:
             if not needs_closing(*host.blueprint_and_state):
                 return ()
@@ -742,7 +737,20 @@ class HostSite(RunHosts, FiltersBus, KeepsDisks, KeepsLook, OffersRoll, StartsSe
             self.change("Finish firewall rules", former_members)
         self.change("Finish configuration", deferred_files)
         if whole:
-            self.change("Retire old data files", old_files)
+            self.retire_old_files()
+
+    def retire_old_files(self) -> None:
+        """After the proof, move the data files away that servers without persistence no longer write."""
+        persistence = self.access.spec.persistence
+
+        def old_files(host: HostInspection) -> Sequence[Change]:
+            turns_snapshots_off = bool(host.had_snapshots) and not (persistence.aof or persistence.save)
+            if host.deferred or turns_snapshots_off:  # its configuration is final only now
+                self.access.look(host)
+            changes = retired_files.after_proof(*host.blueprint_and_state, host.had_snapshots)
+            return [Change(Stage.FILES, *change) for change in changes]
+
+        self.change("Retire old data files", old_files)
 
     def data(self) -> tuple[str, bool]:
         """See `Site.data`."""

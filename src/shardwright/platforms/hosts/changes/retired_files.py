@@ -8,7 +8,7 @@ This module only finds the servers that may have such files. The script decides 
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Collection, Iterator
 
 from shardwright.platforms.hosts.blueprint.model import Blueprint, Instance
 from shardwright.platforms.hosts.changes.actions import RetireFiles
@@ -39,10 +39,17 @@ def before_start(blueprint: Blueprint, state: HostState) -> Iterator[tuple[str, 
             yield _change(server)
 
 
-def after_proof(blueprint: Blueprint, state: HostState) -> Iterator[tuple[str, RetireFiles]]:
-    """For servers that are proved to save nothing, and still have an append-only file."""
+def after_proof(
+    blueprint: Blueprint, state: HostState, had_snapshots: Collection[str]
+) -> Iterator[tuple[str, RetireFiles]]:
+    """For servers that are proved to save nothing, and still have files from before.
+
+    A snapshot alone counts only for the servers named in `had_snapshots`. On others, a user may have saved it on purpose.
+    """
     for server in _own_servers(blueprint, state):
-        if state.data_of(server.name).aof_manifest and saves_nothing(state.config_of(server.name)):
+        data = state.data_of(server.name)
+        has_old_snapshot = data.rdb and server.name in had_snapshots
+        if (data.aof_manifest or has_old_snapshot) and saves_nothing(state.config_of(server.name)):
             yield _change(server)
 
 
