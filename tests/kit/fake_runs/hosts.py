@@ -23,7 +23,7 @@ from shardwright.app.environment import Environment
 from shardwright.model.disk import Disk, Position
 from shardwright.model.reboot import Note
 from shardwright.model.seat import Seat
-from shardwright.server.appendonly import SWITCHING
+from shardwright.server.appendonly import SWITCHING, saves_nothing
 from shardwright.server.pending_settings import added_settings
 
 
@@ -113,6 +113,7 @@ class Hosts(ABC):
         seat = process.seat
         if seat not in self.waiting:
             return
+        self._drop_old_snapshot(process)
         if not self.launch(process):
             self.clock.after(1.0, partial(self._try_start, process))
             return
@@ -121,6 +122,14 @@ class Hosts(ABC):
         self.marked.add(seat)
         self.started_with[seat] = self.files[seat]
         self.named[seat] = _directives(self.files[seat])
+
+    def _drop_old_snapshot(self, process) -> None:
+        """The guard's `plain_cache.sh`. Only a cache with replicas has `rdb-del-sync-files`."""
+        text = self.files[process.seat]
+        is_cache = "\nrdb-del-sync-files yes\n" in text and saves_nothing(text)
+        is_restoring = "\nrequirepass restoring-" in text
+        if is_cache and process.seat in self.started_with and not is_restoring and process.snapshot:
+            process.aof = process.snapshot = None
 
     def kill(self, process, *, host_lost: bool = False) -> None:
         self.waiting.discard(process.seat)

@@ -10,6 +10,7 @@ from tests.kit.fake_sentinels.server import Server
 
 from shardwright.app.environment import Environment
 from shardwright.model.disk import Disk
+from shardwright.server.appendonly import saves_nothing
 
 
 class SentinelHosts(Hosts):
@@ -40,7 +41,9 @@ class SentinelHosts(Hosts):
         if isinstance(process, Sentinel):
             process.start(text, *program)
             return True
-        return Guard(process, text, self.voters[seat.host], has_crashed=seat in self.crashed).try_start(program)
+        # Without persistence, even an orderly end loses the keys.
+        has_crashed = seat in self.crashed or (seat in self.started_with and saves_nothing(text))
+        return Guard(process, text, self.voters[seat.host], has_crashed=has_crashed).try_start(program)
 
     def end(self, process: Process, *, in_order: bool, host_lost: bool = False) -> None:
         if in_order:
