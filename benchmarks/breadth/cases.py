@@ -207,6 +207,7 @@ class Scene:
         return replace(small, **{self.dimension: value}) if self.dimension else small
 
 
+_ENDING_SERVERS = (RESTART, STOP, START, DRILL, REBOOT, REMOVE, RESTORE)
 _POD_RESTART = InMemory("restart", "", partial(pods.verb, Verb.RESTART))
 _TIMER = InMemory("reconcile", "deploys by its timer", partial(pods.reconciler, is_at_rest=False))
 SCENES = (
@@ -331,8 +332,9 @@ def all_cases(*, tiny: bool = False, loopback: bool = False) -> Iterator[Case]:
         for value in (scene.tiny,) if tiny else values:
             commands = [one for one in scene.commands if not (loopback and one is REBOOT)]  # it would be this machine
             cases = [*_cases_of(scene, value, commands)]
-            if value > scene.usual:  # only the command line removes so many servers, and the other front ends need them
-                cases.sort(key=lambda case: case.front_end == CLI and case.command in (REMOVE, RESTORE))
+            # The front ends share a large deployment. After a stop or a failover, its next deploy has more to do.
+            if value > scene.usual:
+                cases.sort(key=lambda case: case.front_end == CLI and case.command in _ENDING_SERVERS)
             yield from cases
 
 
