@@ -8,6 +8,7 @@
 try_nodes() {
     [ -s "$nodes" ] && read -r token 2>/dev/null <"$running" && ! refused_before || return 0
     if [ "$platform" = hosts ]; then
+        token=${token%-links} # now it ends with the time of the start
         lived=$(($(ticks) - ${token##*-}))
         [ "$lived" -ge 0 ] && [ "$lived" -lt 500 ] || return 0
     fi
