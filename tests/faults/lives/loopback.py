@@ -66,7 +66,8 @@ class Loopback(RealSite):
         files = {}
         for pattern in ("config/*/*.conf", "config/*/*.crt", "config/*/*.pem", "prefix/*/shardwright-*"):
             files |= {str(file.relative_to(self.base)): file.read_text() for file in self.base.glob(pattern)}
-        return files
+        # The copies of nodes.conf have the roles and IDs, in which any two deployments differ.
+        return {name: text for name, text in files.items() if not name.endswith(".nodes.conf")}
 
     def _pid(self, place):
         """0 if it does not run."""
