@@ -12,6 +12,7 @@ import shutil
 from collections import Counter
 from difflib import unified_diff
 from hashlib import sha256
+from itertools import groupby
 from typing import NamedTuple
 from urllib.parse import unquote, urlsplit
 
@@ -308,6 +309,7 @@ class Judge:
             for one in (process, fresh_process):
                 _keep_only_effects(one.settings)
                 _drop_needless_denials(one.users)
+                _sort_grants(one.users)
             has_several = sum(rule.startswith("#") for rule in process.users["default"]) > 1
             if has_several and process.settings.get("requirepass") != fresh_process.settings.get("requirepass"):
                 process.settings["requirepass"] = fresh_process.settings["requirepass"]
@@ -428,6 +430,15 @@ def _drop_needless_denials(users):
         for command in ("flushall", "keys"):
             if "-@dangerous" in rules and f"+{command}" not in rules and f"-{command}" in rules:
                 rules.remove(f"-{command}")
+
+
+def _sort_grants(users):
+    """Redis 7.0 lists commands in another order in each process. Only their order relative to denials has an effect."""
+    for name, rules in users.items():
+        users[name] = []
+        for are_grants, group in groupby(rules, lambda rule: rule.startswith("+")):
+            neighbours = list(group)
+            users[name] += sorted(neighbours) if are_grants else neighbours
 
 
 def _file_without_chance(text):

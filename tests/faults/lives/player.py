@@ -125,6 +125,8 @@ class _Player:
 
     def _verb(self, step):
         verb = VERBS[step.what]
+        if step.what == "restore keys" and self.life.clients == "none":
+            return  # a pattern that matches no key is rightly refused
         # The other verbs are for a deployment that works.
         if not self.user.is_calm and step.what != "deploy":
             self._deploy()
