@@ -14,7 +14,7 @@ import redis
 from tests.kit.engines.releases import release
 from tests.kit.loopback.configured import Configured, at, configured, linked
 from tests.kit.projects.environments import Environment, Result
-from tests.kit.waiting import wait_for
+from tests.kit.waiting import await_files, wait_for
 
 pytestmark = [pytest.mark.engine, pytest.mark.timeout(600)]
 
@@ -221,8 +221,7 @@ def test_a_second_run_after_a_kill_keeps_what_clients_did_meanwhile(tmp_path: Pa
                 for run in (taken.deploy(), taken.made.shardwright("verify", ".")):
                     assert (run.code != 0, "was taken over" in run.out + run.err) == (True, True), run
             else:
-                # While a sync runs, a server acknowledges writes that are not yet in its file. A kill would lose them.
-                wait_for(lambda: not at(port).info()["aof_buffer_length"], "the append-only file has the delete")
+                await_files(at(port))
                 servers.stop(port)
                 assert (done := taken.deploy()).code == 0, done
             assert at(port).mget("kept", "meanwhile", "deleted") == ["1", "1", None]
