@@ -23,7 +23,7 @@ from shardwright.members.replication.key_watch import KeyWatch
 from shardwright.members.replication.recovery import Recovery, recover
 from shardwright.members.run_context import RunContext
 from shardwright.model.run import Command
-from shardwright.spec.model import Mode, Platform
+from shardwright.spec.model import Mode, Persistence, Platform
 
 SETTINGS = [
     pytest.param(
@@ -117,7 +117,7 @@ def session_of(day: BadDay, command: Command, **options):
         name="cache",
         platform=Platform.HOSTS,
         is_plain_cache=False,
-        persistence=SimpleNamespace(aof=day.aof, save=((3600, 1),)),
+        persistence=Persistence(aof=day.aof, save=((3600, 1),)),
         hosts=(),
     )
     return SimpleNamespace(

@@ -230,7 +230,7 @@ def access_findings(spec: ClusterSpec, unlike: Collection[Seat]) -> Iterator[Fin
             f"{len(unlike)} nodes have another password for replication (masterauth) than the one given: {where}",
             "CONFIG SET masterauth to the cluster's password on these nodes, or a failover will cut them off",
         )
-    if spec.replicas and not spec.persistence.aof and not spec.persistence.save:
+    if spec.replicas and not spec.persistence.uses_disk:
         yield Finding(
             "adopt-nothing-persisted",
             Severity.WARNING,

@@ -134,7 +134,7 @@ def _may_ask(session: Session) -> bool:
     # `start` takes no consents, and no deploy starts pods that were stopped. So a question would keep them down.
     if session.request.command is Command.START and not isinstance(session.installed, KeepsDisks):
         return False
-    return session.installed is not None and bool(persistence.aof or persistence.save) and not is_allowed
+    return session.installed is not None and persistence.uses_disk and not is_allowed
 
 
 def _is_unformed(session: Session) -> bool:

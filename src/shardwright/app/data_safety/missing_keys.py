@@ -82,8 +82,7 @@ def _of_backup(session: Session, counts: Sequence[KeyCount], now: int) -> Sequen
     """What the newest backup with keys has. Reading it takes time, so other runs than deploys need a reason."""
     command = session.request.command
     has_reason = command is Command.DEPLOY or (command is Command.VERIFY and not all(one.keys for one in counts))
-    persistence = session.environment.spec.persistence
-    if not has_reason or not (persistence.aof or persistence.save):
+    if not has_reason or not session.environment.spec.persistence.uses_disk:
         return ()
     backup = hints_of(session).backup(ALL_SLOTS)
     if backup is None:

@@ -42,7 +42,7 @@ def save_moved_data(session: Session, context: RunContext, result: RunResult) ->
         names.update(_with_old_snapshots(session))
     rows = (row for shard in report.shards for row in (shard.primary, *shard.replicas))
     names &= {row.node for row in rows if row is not None and row.keys}
-    names = names | emptied if persistence.aof or persistence.save else emptied
+    names = names | emptied if persistence.uses_disk else emptied
     seats = [seat for seat in staying_servers(session.mode.servers) if seat.name in names]
     if persistence.aof:
         sync_append_only_files(session, context, seats)

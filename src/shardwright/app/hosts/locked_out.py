@@ -59,5 +59,4 @@ def _is_dispensable(session: Session, own: Collection[Seat], *, has_other_ca: bo
     else:
         has_majority = 2 * len({seat.host for seat in survey.entered}) > len({seat.host for seat in servers})
     behind = {*own, *(seat for seat, silence in survey.silences.items() if locks_out(silence))}
-    persistence = environment.spec.persistence
-    return can_do_without(behind, shards, has_majority=has_majority, saves=bool(persistence.aof or persistence.save))
+    return can_do_without(behind, shards, has_majority=has_majority, saves=environment.spec.persistence.uses_disk)

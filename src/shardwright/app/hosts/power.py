@@ -97,8 +97,7 @@ class HostPower:
             raise error
         stopped = [one.spoken_to for host in hosts for one in _processes(host) if _needs_start(one, host)]
         endings = {seat: end for seat, end in self._endings().items() if seat in stopped}
-        persistence = self.site.session.environment.spec.persistence
-        if persistence.aof or persistence.save:
+        if self.site.session.environment.spec.persistence.uses_disk:
             empty = [seat for seat, end in endings.items() if end.empty]
             empty += emptied
             for host in hosts:

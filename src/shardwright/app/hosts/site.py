@@ -741,8 +741,7 @@ class HostSite(RunHosts, FiltersBus, KeepsDisks, KeepsLook, OffersRoll, StartsSe
 
     def retire_old_files(self) -> None:
         """After the proof, move the data files away that servers without persistence no longer write."""
-        persistence = self.access.spec.persistence
-        if persistence.aof or persistence.save:
+        if self.access.spec.persistence.uses_disk:
             return
 
         def old_files(host: HostInspection) -> Sequence[Change]:

@@ -115,7 +115,7 @@ class PodRemoval(Job[DeleteObject]):
             return
         names = ", ".join(seat.name for seat in running)
         text = f"the removal would stop servers of {spec.name} that may serve clients: {names}"
-        if not (spec.persistence.aof or spec.persistence.save):
+        if not spec.persistence.uses_disk:
             hint = f"to delete them anyway: --data delete_data={spec.name}"
             raise PlanError("confirmation-differs", f"{text}; their keys are only in memory", hint=hint)
         refuse_hidden_keys(self.session, running)

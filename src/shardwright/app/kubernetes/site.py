@@ -391,8 +391,8 @@ class PodSite(AssignsVolumes, ExposesServers, Heals, OffersRoll):
     def finish(self, proof: RunResult) -> None:
         """See `Site.finish`."""
         self._deploy.finish(proof.report)
-        persistence, claims = self.platform.spec.persistence, self._deploy.rollout.snapshot.claims
-        if not (persistence.aof or persistence.save):  # this run may have annotated them
+        claims = self._deploy.rollout.snapshot.claims
+        if not self.platform.spec.persistence.uses_disk:  # this run may have annotated them
             claims = read_claims(self.platform.api, self.platform.spec)
         if names := with_old_files(claims):
             from shardwright.app.kubernetes.retired_files import retire_files  # most runs don't need its imports

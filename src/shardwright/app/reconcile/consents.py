@@ -41,7 +41,7 @@ def restart_may_stand(spec: ClusterSpec) -> bool:
 
     Elsewhere, the hazard means that a replica is down, or that clients have to change to Sentinels.
     """
-    return spec.mode is Mode.STANDALONE and (spec.persistence.aof or bool(spec.persistence.save))
+    return spec.mode is Mode.STANDALONE and spec.persistence.uses_disk
 
 
 def token_of(spec: str, installation: str, used: int) -> str:

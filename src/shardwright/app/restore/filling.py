@@ -147,7 +147,7 @@ def _is_older_data(session: Session) -> bool:
 def _has_saved_proof(session: Session, backup: BackupSet) -> bool:
     """Whether an earlier run has proved all data of this backup, on servers that keep it when they restart."""
     persistence, record = session.environment.spec.persistence, read_record(session)
-    return bool(persistence.aof or persistence.save) and record is not None and record.covers(backup)
+    return persistence.uses_disk and record is not None and record.covers(backup)
 
 
 def _may_have_lost_marker(session: Session, backup: BackupSet) -> bool:

@@ -31,18 +31,13 @@ def maxmemory_of(spec: ClusterSpec) -> int:
     return next((bytes_of(value) or 0 for name, value in spec.settings if name.lower() == "maxmemory"), 0)
 
 
-def saves(spec: ClusterSpec) -> bool:
-    """Whether the servers write their data to disk."""
-    return spec.persistence.aof or bool(spec.persistence.save)
-
-
 def oversized_settings(spec: ClusterSpec, pod: PodState) -> frozenset[str]:
     """The wanted settings for which only the pod that replaces this one has room."""
     kube = pods_of(spec)
     if not pod.memory or 0 < kube.memory <= pod.memory:
         return frozenset()
     names: set[str] = set()
-    if not 0 < maxmemory_of(spec) * 100 <= pod.memory * most(saves=saves(spec)):
+    if not 0 < maxmemory_of(spec) * 100 <= pod.memory * most(saves=spec.persistence.uses_disk):
         names |= WITH_MAXMEMORY
     # Only our default waits. The user's own buffer may be what the full syncs of these restarts need.
     fitting = dict(sized_defaults(replace(spec, kubernetes=replace(kube, memory=pod.memory))))
@@ -53,7 +48,7 @@ def oversized_settings(spec: ClusterSpec, pod: PodState) -> frozenset[str]:
 
 def lower_limit(spec: ClusterSpec, pod: PodState) -> int:
     """The limit under which the next pod has to load the data of this one, if that is lower; else 0."""
-    if pod.serverless or (not saves(spec) and not spec.replicas):
+    if pod.serverless or (not spec.persistence.uses_disk and not spec.replicas):
         return 0  # it starts empty
     limit = pods_of(spec).memory
     return limit if not pod.memory or limit < pod.memory else 0

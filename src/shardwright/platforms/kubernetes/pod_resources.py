@@ -12,7 +12,7 @@ from shardwright.model.option_words import ENVIRONMENT
 from shardwright.model.report import Finding, Report, Severity
 from shardwright.model.wording import count
 from shardwright.platforms.kubernetes.coming_restarts import Reason, Restarts, restart_reason
-from shardwright.platforms.kubernetes.memory_change import lower_limit, maxmemory_of, oversized_settings, saves
+from shardwright.platforms.kubernetes.memory_change import lower_limit, maxmemory_of, oversized_settings
 from shardwright.platforms.kubernetes.pod_names import pods_of
 from shardwright.platforms.kubernetes.pods import Object, PodState, memory_limit, server_container
 from shardwright.server.fork_memory import Limit, MemoryRoom, fork_findings, members
@@ -62,7 +62,7 @@ def memory_findings(spec: ClusterSpec, pods: Collection[PodState]) -> Iterator[F
         who = f"the server of each of {', '.join(names)} has"
         if _too_low(spec, limit):
             yield Finding("pod-memory-low", Severity.ERROR, names[0], _shortage(spec, who, limit), _remedy(spec, limit))
-        elif maxmemory_of(spec) * 100 > limit * most(saves=saves(spec)):
+        elif maxmemory_of(spec) * 100 > limit * most(saves=spec.persistence.uses_disk):
             text = _shortage(spec, who, limit)
             yield Finding("pod-memory-low", Severity.WARNING, names[0], text, _remedy(spec, limit))
         elif not maxmemory_of(spec):
@@ -90,7 +90,7 @@ def _too_low(spec: ClusterSpec, limit: int) -> bool:
 
 
 def _shortage(spec: ClusterSpec, who: str, limit: int) -> str:
-    share, maxmemory = most(saves=saves(spec)), maxmemory_of(spec)
+    share, maxmemory = most(saves=spec.persistence.uses_disk), maxmemory_of(spec)
     return f"{who} a limit of {limit:,} bytes, and maxmemory is {maxmemory:,}; wanted at most {share} % of the limit"
 
 
@@ -99,7 +99,7 @@ def _remedy(spec: ClusterSpec, limit: int) -> str:
         return (
             f"shardwright deploy {ENVIRONMENT}  replaces old pods; if new ones get this limit, too, a webhook sets it"
         )
-    fitting = fitting_maxmemory(limit, 1, saves=saves(spec))
+    fitting = fitting_maxmemory(limit, 1, saves=spec.persistence.uses_disk)
     return "set kubernetes.resources.limits.memory" + (f", or write settings.maxmemory: {fitting}" if fitting else "")
 
 

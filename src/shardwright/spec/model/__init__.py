@@ -216,6 +216,11 @@ class Persistence:
     fsync: str = "everysec"
     save: tuple[tuple[int, int], ...] = HOURLY_SAVE
 
+    @property
+    def uses_disk(self) -> bool:
+        """Whether running servers write their data to disk, in an append-only file or in snapshots."""
+        return self.aof or bool(self.save)
+
 
 @dataclass(frozen=True, slots=True)
 class UserSpec:
@@ -671,7 +676,7 @@ class ClusterSpec:
     def is_plain_cache(self) -> bool:
         """Whether only replicas keep the data while a server restarts."""
         on_exit = (value.lower().split() for name, value in self.settings if name.lower() == "shutdown-on-sigterm")
-        saves = self.persistence.aof or self.persistence.save or any("save" in flags for flags in on_exit)
+        saves = self.persistence.uses_disk or any("save" in flags for flags in on_exit)
         return bool(self.replicas) and not saves
 
     @property

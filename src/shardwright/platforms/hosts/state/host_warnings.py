@@ -80,9 +80,9 @@ def host_warnings(spec: ClusterSpec, blueprint: Blueprint, state: HostState) -> 
                     f"{instance.name} was not running when the run began; the last line of its log: {words}",
                 )
             )
-    limit, kept = _memory_limit(spec), spec.persistence.aof or spec.persistence.save
+    limit = _memory_limit(spec)
     for point, (disk, sharing) in _data_disks(blueprint, state).items():
-        if limit and kept and disk.total * 1024 < 2 * limit * sharing:
+        if limit and spec.persistence.uses_disk and disk.total * 1024 < 2 * limit * sharing:
             text = (
                 f"{point} has {disk.total >> 10} MiB; {sharing} x maxmemory {limit >> 20} MiB needs twice that to save"
             )
@@ -119,7 +119,7 @@ def _memory(spec: ClusterSpec, blueprint: Blueprint, state: HostState) -> Iterat
         return
     defaults = dict(sized_defaults(spec))
     buffer = replica_limit(defaults).soft if OUTPUT_LIMITS in defaults else 0
-    saves = bool(spec.persistence.aof or spec.persistence.save)
+    saves = spec.persistence.uses_disk
     fitting = fitting_maxmemory(state.memory_kib * 1024, servers, saves=saves)
     if fitting and not spec.setting("maxmemory", ""):
         text = (

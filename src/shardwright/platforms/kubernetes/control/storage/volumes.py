@@ -78,7 +78,7 @@ def read_configuration(api: Api, spec: ClusterSpec) -> str:
 
 def note_old_files(api: Api, spec: ClusterSpec, config_map: Manifest) -> None:
     """Call this before the ConfigMap is written. Once it has no persistence, nothing else shows that files were left."""
-    if spec.persistence.aof or spec.persistence.save:
+    if spec.persistence.uses_disk:
         return
     configuration = load_own(config_map.text)["data"].get(SHARED, "")
     if saves_nothing(configuration) and not saves_nothing(read_configuration(api, spec)):
