@@ -76,14 +76,14 @@ def price(
         indexed: the ends of imports that have search indexes.
     """
     copies = _Copies.of(state)
-    phases = tuple(_phase(phase, state, weights, copies, round_trip, indexed) for phase in made.phases)
+    moves = {step: _Move.of(step, weights.get(step.node), indexed) for step in made.steps if moved_slots(step)}
+    phases = tuple(_phase(phase, state, weights, copies, round_trip, moves) for phase in made.phases)
     advice = backlog_advice(resync_of(step.node, state) for step in made.steps if isinstance(step, Restart))
-    moves = [_Move.of(step, weights.get(step.node), indexed) for step in made.steps if moved_slots(step)]
-    if any(_goes_on_by_key(move.step, indexed) for move in moves):
+    if any(move.is_indexed_import for move in moves.values()):
         advice = (*advice, INDEXES_BY_KEY)
-    if any(move.keys != 0 and _has_atomic_slots(move.step, indexed) for move in moves):
+    if any(move.keys != 0 and move.has_atomic_slots for move in moves.values()):
         advice = (*advice, TRIMMED_ENTRIES)
-    amounts = {move.step: PhasePrice(len(move.slots), move.keys, move.bytes) for move in moves}
+    amounts = {step: PhasePrice(len(move.slots), move.keys, move.bytes) for step, move in moves.items()}
     for step in made.steps:
         if isinstance(step, Replicate):
             dataset = _dataset(step, state, weights)
@@ -98,28 +98,16 @@ def moved_slots(step: Step) -> SlotSet:
     return SlotSet.of(step.slot) if isinstance(step, FinishSlot) else SlotSet()
 
 
-def _goes_on_by_key(step: Step, indexed: Collection[Seat]) -> bool:
-    """Whether the step is an import, but moves all its slots key by key, apart from one that brings search indexes."""
-    return isinstance(step, MigrateSlots) and step.imported and step.node in indexed
-
-
-def _has_atomic_slots(step: Step, indexed: Collection[Seat]) -> bool:
-    """Whether the step may move at least one slot atomically."""
-    if not isinstance(step, MigrateSlots):
-        return False
-    return step.target not in indexed if _goes_on_by_key(step, indexed) else step.atomic
-
-
 def _phase(
     phase: Phase,
     state: ClusterState,
     weights: Mapping[Seat, Weight],
     copies: _Copies,
     round_trip: float,
-    indexed: Collection[Seat],
+    all_moves: Mapping[Step, _Move],
 ) -> PhasePrice:
     kinds = Counter(type(step) for step in phase.steps)
-    moves = [_Move.of(step, weights.get(step.node), indexed) for step in phase.steps if moved_slots(step)]
+    moves = [all_moves[step] for step in phase.steps if moved_slots(step)]
     taken = [step for step in phase.steps if isinstance(step, Replicate) and copies.is_new(step)]
     back = [resync_of(step.node, state, at_once=True) for step in phase.steps if isinstance(step, Restart)]
     datasets = [*(_dataset(step, state, weights) for step in taken), *(r.copied for r in back if r is not None)]
@@ -152,19 +140,27 @@ class _Move:
     rate: Rate
     keys: int | None
     bytes: int | None
+    is_indexed_import: bool
+    has_atomic_slots: bool
 
     @classmethod
     def of(cls, step: Step, weight: Weight | None, indexed: Collection[Seat]) -> _Move:
         assert isinstance(step, MigrateSlots | FinishSlot)
         slots = moved_slots(step)
+        is_import = isinstance(step, MigrateSlots) and step.imported
+        is_indexed_import = is_import and step.node in indexed
+        has_atomic_slots = isinstance(step, MigrateSlots) and step.atomic
         rate = BY_KEY
-        if isinstance(step, MigrateSlots) and step.atomic and not _goes_on_by_key(step, indexed):
-            rate = IMPORTED if step.imported else ATOMIC
+        if is_indexed_import:
+            # All slots move key by key, apart from one that brings the search indexes to a target that lacks them.
+            has_atomic_slots = step.target not in indexed
+        elif has_atomic_slots:
+            rate = IMPORTED if is_import else ATOMIC
         counts = [weight.keys.get(slot) for slot in slots] if weight is not None else [None]
         keys = known_sum(counts)
         each = weight.bytes_per_key if weight is not None else None
         size = None if keys is None or (keys and each is None) else round(keys * (each or 0.0))
-        return cls(step, slots, step.target, rate, keys, size)
+        return cls(step, slots, step.target, rate, keys, size, is_indexed_import, has_atomic_slots)
 
 
 def _moving_seconds(moves: list[_Move], round_trip: float) -> float:
