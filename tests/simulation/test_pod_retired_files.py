@@ -1,25 +1,32 @@
-"""Pods whose persistence is turned off lose their data files, however the deploy that turns it off ends."""
+"""Each deploy retires the data files of pods without persistence, whoever has left them."""
 
 import itertools
 from contextlib import suppress
 
 import pytest
 from tests.kit.fake_cluster.transport import Killed
-from tests.kit.fake_kubernetes.controllers import CLAIM, FakeKubernetes
+from tests.kit.fake_kubernetes.controllers import FakeKubernetes
 from tests.kit.fake_kubernetes.runs import deployed
 
 from shardwright.model.run import Command
 
 AOF, SNAPSHOTS, CACHE = None, {"persistence": {"aof": False}}, {"persistence": {"aof": False, "save": []}}
+NO_CLAIMS = CACHE | {"kubernetes": {"storage": {"emptyDir": True}}}
 CONSENT = ("shortens-durability",)
 POD = "cache-server-0"
 
 
 @pytest.fixture
-def scripts(monkeypatch):
-    """The pods in which a script has run."""
+def retirements(monkeypatch):
+    """The pods in which the script that retires files has run."""
     script, pods = FakeKubernetes.script, []
-    monkeypatch.setattr(FakeKubernetes, "script", lambda *given: pods.append(given[1]) or script(*given))
+
+    def noting_script(kubernetes, pod, text):
+        if " sh retire " in text:
+            pods.append(pod)
+        return script(kubernetes, pod, text)
+
+    monkeypatch.setattr(FakeKubernetes, "script", noting_script)
     return pods
 
 
@@ -33,10 +40,6 @@ def with_files(edit):
 def has_files(deployment):
     server = deployment.kubernetes.server(POD)
     return server.aof is not None or server.snapshot is not None
-
-
-def annotations(deployment):
-    return deployment.api.objects[CLAIM][f"data-{POD}"]["metadata"].get("annotations")
 
 
 def is_killed_at(deployment, effect):
@@ -54,12 +57,10 @@ def is_killed_at(deployment, effect):
 def test_the_next_deploy_retires_the_files_that_a_killed_one_has_left(before):
     for effect in itertools.count(1):
         deployment = with_files(before)
-        first_annotations = dict(annotations(deployment))
         if not is_killed_at(deployment, effect):
             break
         deployment.reconcile(CACHE, CONSENT)
         assert not has_files(deployment), effect
-        assert annotations(deployment) == first_annotations, effect
     assert not has_files(deployment)
 
 
@@ -75,13 +76,11 @@ def test_the_next_deploy_retires_the_files_of_a_pod_that_did_not_answer(monkeypa
 
 def test_no_file_is_retired_once_persistence_is_back(monkeypatch):
     deployment = with_files(SNAPSHOTS)
-    first_annotations = dict(annotations(deployment))
     with monkeypatch.context() as patches:
         patches.setattr(FakeKubernetes, "script", lambda *_: [])
         deployment.deploy(CACHE, allow=CONSENT)
     deployment.deploy()
     assert has_files(deployment)
-    assert annotations(deployment) == first_annotations
 
 
 def test_a_removed_server_that_comes_back_as_a_cache_loses_its_snapshot():
@@ -92,12 +91,23 @@ def test_a_removed_server_that_comes_back_as_a_cache_loses_its_snapshot():
     assert not has_files(deployment)
 
 
-def test_later_deploys_enter_no_pod_and_write_no_claim(scripts):
-    deployment = with_files(SNAPSHOTS)
-    deployment.deploy(CACHE, allow=CONSENT)
-    assert POD in scripts
-    scripts.clear()
-    deployment.api.writes.clear()
-    deployment.reconcile(CACHE)
-    assert scripts == []
-    assert CLAIM not in repr(deployment.api.writes)
+@pytest.mark.parametrize("cache", [CACHE, NO_CLAIMS], ids=["claim", "emptyDir"])
+def test_a_routine_deploy_retires_a_snapshot_that_an_operator_has_saved(cache):
+    deployment = with_files(cache)
+    deployment.reconcile()
+    assert not has_files(deployment)
+    assert deployment.warnings == []
+
+
+@pytest.mark.parametrize(
+    ("mode", "edit"),
+    [
+        ("standalone", SNAPSHOTS),
+        ("standalone", CACHE | {"settings": {"shutdown-on-sigterm": "save"}}),
+        ("cluster", NO_CLAIMS),
+    ],
+    ids=["snapshots", "saves-on-exit", "replicas-without-claims"],
+)
+def test_a_deploy_leaves_the_files_of_other_pods(retirements, mode, edit):
+    deployed(mode, edit).reconcile()
+    assert retirements == []

@@ -71,7 +71,7 @@ from shardwright.platforms.kubernetes.plan import Rollout
 from shardwright.platforms.kubernetes.pod_names import declared_names, pods_of, set_of
 from shardwright.platforms.kubernetes.pod_resources import require_room
 from shardwright.platforms.kubernetes.pods import PodState
-from shardwright.platforms.kubernetes.volumes import has_new_volume, pods_with_data, with_old_files
+from shardwright.platforms.kubernetes.volumes import has_new_volume, pods_with_data
 from shardwright.ports import Supervisor
 from shardwright.server.load import ServerLoad
 from shardwright.server.replies import number
@@ -391,13 +391,10 @@ class PodSite(AssignsVolumes, ExposesServers, Heals, OffersRoll):
     def finish(self, proof: RunResult) -> None:
         """See `Site.finish`."""
         self._deploy.finish(proof.report)
-        claims = self._deploy.rollout.snapshot.claims
-        if not self.platform.spec.persistence.uses_disk:  # this run may have annotated them
-            claims = read_claims(self.platform.api, self.platform.spec)
-        if names := with_old_files(claims):
+        if not self.platform.spec.persistence.uses_disk:
             from shardwright.app.kubernetes.retired_files import retire_files  # most runs don't need its imports
 
-            retire_files(self.session, self.platform, names)
+            retire_files(self.session, self.platform)
 
     def data(self) -> tuple[str, bool]:
         """See `Site.data`."""

@@ -34,8 +34,6 @@ APPENDONLY = "shardwright/appendonly"
 """The annotation in which a removal notes that setting, which says from which file the servers start."""
 EVICTS_FROM = "shardwright/evicts-from"
 """The annotation with the eviction limit of a cluster that is removed."""
-OLD_FILES = "shardwright/old-files"
-"""The annotation of claims that may have data files from before persistence was turned off."""
 _DEFAULT = ("storageclass.kubernetes.io/is-default-class", "storageclass.beta.kubernetes.io/is-default-class")
 
 
@@ -164,11 +162,6 @@ def noted_appendonly(claims: Mapping[str, Object]) -> str:
     """The value of `appendonly` that a removal has noted; empty if there is none. `yes` wins: it drops no data."""
     notes = {(claim["metadata"].get("annotations") or {}).get(APPENDONLY) for claim in claims.values()}
     return next((value for value in ("yes", "no") if value in notes), "")
-
-
-def with_old_files(claims: Mapping[str, Object]) -> list[str]:
-    """The names of the claims that have the annotation `OLD_FILES`."""
-    return [name for name, claim in claims.items() if OLD_FILES in (claim["metadata"].get("annotations") or ())]
 
 
 def growing_volumes(claims: Mapping[str, Object]) -> Iterator[Finding]:

@@ -12,7 +12,6 @@ from shardwright.platforms.kubernetes.control.failures.down_pods import Skips
 from shardwright.platforms.kubernetes.control.pods.refresh_files import refresh_files
 from shardwright.platforms.kubernetes.control.rollout.apply_manifests import compare, write
 from shardwright.platforms.kubernetes.control.rollout.reserved_nodes import NodeReservations
-from shardwright.platforms.kubernetes.control.storage.volumes import note_old_files
 from shardwright.platforms.kubernetes.manifests import Manifest
 from shardwright.platforms.kubernetes.meanings import deletion
 from shardwright.platforms.kubernetes.object_changes import ObjectChange
@@ -52,9 +51,6 @@ class ObjectWriter:
         if not changes:
             return
         with reporting(self.progress, "objects", f"{len(changes)} to write"):
-            for change in changes:
-                if change.manifest.kind == "ConfigMap":
-                    note_old_files(self.api, self.spec, change.manifest)
             with NodeReservations(self.api, self.clock, self.spec, self.progress).for_changes(changes):
                 write(self.api, self.clock, changes, self.allowed)
                 self.note(map(str, changes))

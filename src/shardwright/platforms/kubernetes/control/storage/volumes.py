@@ -9,17 +9,14 @@ from shardwright.errors import ApplyError
 from shardwright.model.spec_change import explained
 from shardwright.platforms.kubernetes.control.client.api import Api, Object
 from shardwright.platforms.kubernetes.control.own_objects import read_objects
-from shardwright.platforms.kubernetes.manifests import Manifest
 from shardwright.platforms.kubernetes.ownership import MARK, labels_of
 from shardwright.platforms.kubernetes.pending_files import SHARED
-from shardwright.platforms.kubernetes.pod_names import is_serverless
 from shardwright.platforms.kubernetes.pruning import missing_protection
-from shardwright.platforms.kubernetes.volumes import APPENDONLY, EVICTS_FROM, OLD_FILES, UNUSED
+from shardwright.platforms.kubernetes.volumes import APPENDONLY, EVICTS_FROM, UNUSED
 from shardwright.ports import Clock
-from shardwright.server.appendonly import appendonly_of, saves_nothing
+from shardwright.server.appendonly import appendonly_of
 from shardwright.server.pending_settings import eviction_limit
 from shardwright.spec.model import ClusterSpec
-from shardwright.spec.text.yaml_lines import load_own
 from shardwright.waiting import Wait
 
 GONE_LIMIT = 60.0
@@ -74,16 +71,6 @@ def read_configuration(api: Api, spec: ClusterSpec) -> str:
     """Read the file that all servers share; empty without a ConfigMap."""
     files: Mapping[str, str] = (api.get("ConfigMap", spec.name) or {}).get("data") or {}
     return files.get(SHARED, "")
-
-
-def note_old_files(api: Api, spec: ClusterSpec, config_map: Manifest) -> None:
-    """Call this before the ConfigMap is written. Once it has no persistence, nothing else shows that files were left."""
-    if spec.persistence.uses_disk:
-        return
-    configuration = load_own(config_map.text)["data"].get(SHARED, "")
-    if saves_nothing(configuration) and not saves_nothing(read_configuration(api, spec)):
-        names = [name for name in read_claims(api, spec) if not is_serverless(name)]
-        api.run_parallel(lambda name: api.mark("PersistentVolumeClaim", name, annotations={OLD_FILES: "true"}), names)
 
 
 def note_eviction_limit(api: Api, spec: ClusterSpec) -> None:
