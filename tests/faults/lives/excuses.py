@@ -32,8 +32,7 @@ WARNINGS = {
     "version-faulty": lambda spec: spec.engine == ("redis", "8.8"),
     "access-open": lambda spec: not spec.password(),
     "security-open": lambda spec: not spec.password(),
-    "no-failover": lambda spec: not spec.replicas,
-    "host-loss-fatal": lambda spec: spec.shards == 4,  # one of three nodes has half of the primaries
+    "no-replicas": lambda spec: spec.sharded and not spec.replicas,
     "nothing-persisted": lambda spec: spec.persistence == "none",
     "disruption-budget": lambda spec: bool(spec.get("max_unavailable")),
     "maxmemory-missing": lambda spec: not spec.get("settings.maxmemory"),
@@ -41,6 +40,17 @@ WARNINGS = {
     "user-changes-functions": lambda spec: bool(spec.get("users.shop.keys")),
 }
 """The warnings that a spec explains. The engines of the tests are not the newest of their series."""
+
+RISKS_IN_PODS = {
+    "no-failover": lambda spec: spec.mode == "standalone",
+    "host-loss-fatal": lambda spec: spec.sharded and not spec.replicas,
+}
+"""The reconciler's status lists these among its warnings. In the report of a command, they must be only information."""
+
+RISKS_ON_THREE_NODES = RISKS_IN_PODS | {
+    # With four shards, one node has half of the primaries.
+    "host-loss-fatal": lambda spec: spec.sharded and (not spec.replicas or spec.shards == 4),
+}
 
 OF_FORMER_LOGINS = ("user-kept", "user-unnamed", "users-differ", "password-unnamed")
 """The warnings about a user or password that an earlier commit had."""

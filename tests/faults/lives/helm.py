@@ -16,6 +16,7 @@ from typing import ClassVar
 
 from tests.faults import faults
 from tests.faults.deployment import RUN_LIMIT
+from tests.faults.lives.excuses import RISKS_ON_THREE_NODES
 from tests.faults.lives.pods import CLUSTER, PodSite, pod_of
 from tests.faults.lives.processes import RealSite
 from tests.faults.lives.site import Outcome
@@ -40,6 +41,7 @@ class UnderHelm(PodSite, RealSite):
     front_ends = ()
     node_timeout = 10
     lacks = (*PodSite.lacks, "security.trusted_network")
+    warnings = PodSite.warnings | RISKS_ON_THREE_NODES
     lab: ClassVar[KubernetesLab]
     images: ClassVar[dict[str, str]]
 

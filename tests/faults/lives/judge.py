@@ -18,7 +18,7 @@ from urllib.parse import unquote, urlsplit
 
 from tests.faults.checker import Unsettled
 from tests.faults.history import slot_of
-from tests.faults.lives.excuses import EXCUSES, OF_FORMER_LOGINS, WARNINGS
+from tests.faults.lives.excuses import EXCUSES, OF_FORMER_LOGINS
 from tests.faults.lives.servers import UNREACHED
 from tests.faults.lives.site import FILE, SENTINEL_OFFSET, Call
 from tests.faults.wire import Refusal
@@ -267,7 +267,7 @@ class Judge:
                 self.excuse("users-stay")
             elif code == "newer-files-aside" and self._has_lost_a_primary:
                 self.excuse("writes-aside")
-            elif code not in self.site.warnings and not (code in WARNINGS and WARNINGS[code](spec)):
+            elif code not in self.site.warnings or not self.site.warnings[code](spec):
                 self.warnings.setdefault(code, text)
 
     def check_urls(self, spec):

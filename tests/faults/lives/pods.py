@@ -8,6 +8,7 @@ from base64 import b64decode
 
 from tests.faults.deployment import RUN_LIMIT
 from tests.faults.lives.events import VERBS
+from tests.faults.lives.excuses import RISKS_IN_PODS
 from tests.faults.lives.site import FILE, SENTINEL_OFFSET, Outcome, Place, Site
 from tests.faults.lives.spec import Spec
 
@@ -36,6 +37,7 @@ class PodSite(Site):
     lacks = ("name", "port", "bus_offset", "servers", "tls.port_offset", "exporter.listen", "sentinel.quorum")
     wide_faults = ("lose-node",)
     by_chance = ("cluster-announce-ip", "bind")
+    warnings = Site.warnings | RISKS_IN_PODS
     namespace: str
 
     def __init__(self, directory, source=None):

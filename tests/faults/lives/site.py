@@ -13,6 +13,7 @@ from dataclasses import dataclass
 from typing import ClassVar, NamedTuple
 
 from tests.faults.lives.events import FAULTS, VERBS
+from tests.faults.lives.excuses import WARNINGS
 from tests.faults.lives.spec import Spec, secret
 
 FILE, TLS_FOLDER = "cache.yml", "tls-cache"
@@ -99,7 +100,7 @@ class Site(ABC):
         lacks: the fields that no life draws here.
         wide_faults: those that also meet the neighbours of their victim.
         by_chance: the settings in which any two deployments differ here.
-        warnings: the codes that a healthy deployment has here, each with its reason.
+        warnings: those that a spec explains here. Each code has a function that says whether a spec does.
         node_timeout: seconds after which a server counts as dead.
     """
 
@@ -110,7 +111,7 @@ class Site(ABC):
     lacks: ClassVar[tuple[str, ...]] = ()
     wide_faults: ClassVar[tuple[str, ...]] = ()
     by_chance: ClassVar[tuple[str, ...]] = ()
-    warnings: ClassVar[dict[str, str]] = {}
+    warnings = WARNINGS
     node_timeout = 5
 
     def __init__(self, directory, source=None):
