@@ -233,12 +233,12 @@ def _files(site: HostValues, running: Running) -> Iterator[File]:
     """The files of a process. The service's user can read them; only a deploy writes them."""
     mode = "0640" if site.user else "0600"
     owner = "root" if site.user else ""
+    if running.process.sidecar:  # first, so that a later deploy finds the rest, even if cluster.yml no longer has it
+        path = site.paths.file_of(running.port, "sidecar")
+        yield File(path, f"{running.instance.service}\n", owner, site.user, mode)
     for file in running.process.files:
         path = site.paths.file_of(running.port, file.name)
         yield File(path, file.render(running.home), owner, site.user, mode, secret=file.secret)
-    if running.process.sidecar:  # so that a later deploy finds it, even if cluster.yml no longer has it
-        path = site.paths.file_of(running.port, "sidecar")
-        yield File(path, f"{running.instance.service}\n", owner, site.user, mode)
 
 
 def _directories(site: HostValues, running: Sequence[Running]) -> tuple[Directory, ...]:

@@ -92,11 +92,9 @@ def remove_sidecars(
     for port, service in state.sidecars:
         if service in services:
             continue
-        stop = {
-            ServiceManager.SYSTEMD: ("stop_systemd", service),
-            ServiceManager.OPENRC: ("stop_openrc", service),
-            ServiceManager.DIRECT: ("stop_direct", blueprint.control, str(port)),
-        }[blueprint.manager]
+        stop = ("stop_sidecar", blueprint.manager.value, service)
+        if blueprint.manager is ServiceManager.DIRECT:
+            stop = ("stop_direct", blueprint.control, str(port))
         server = blueprint.instances[0]
         places = [f"{parent(server.config)}/{port}", f"{parent(parent(server.pidfile))}/{port}"]
         places += [f"{parent(server.log)}/{port}.log"] if server.log else []

@@ -64,6 +64,7 @@ from shardwright.platforms.hosts.state.neighbours import neighbour_units
 from shardwright.platforms.hosts.state.offers import install_text
 from shardwright.platforms.hosts.state.running_instances import has_left, is_running, server_process, sha256_of
 from shardwright.platforms.hosts.state.system_programs import nfs_client_package, system_packages
+from shardwright.platforms.hosts.state.unused_services import unused_service_files
 from shardwright.platforms.hosts.storage.pending_mounts import is_listed, is_mounted, remount_warnings
 from shardwright.platforms.hosts.takeover.old_servers import awaiting_takeover, interrupted, old_units
 from shardwright.platforms.hosts.takeover.script import way_back
@@ -169,6 +170,7 @@ def changes(
         *(giving_up(instance, Stage.SERVICES) for instance in given_up),
         *_services(blueprint, state, files, diskless),
         *(Change(Stage.SERVICES, text, action) for text, action in sidecar_services(blueprint, state)),
+        *_unused_services(blueprint, state),
     ]
     return HostChanges(
         tuple(found),
@@ -313,6 +315,11 @@ def _unused_files(blueprint: Blueprint, state: HostState, files: tuple[File, ...
     for path in blueprint.optional_files:
         if path not in wanted and state.path(path).kind == "file":
             yield Change(Stage.FILES, f"remove {path}", Remove(("drop_files", path)))
+
+
+def _unused_services(blueprint: Blueprint, state: HostState) -> Iterator[Change]:
+    for path in unused_service_files(blueprint, state):
+        yield Change(Stage.SERVICES, f"remove {path}", Remove(("drop_units", path)))
 
 
 def _modules(blueprint: Blueprint, state: HostState, files: tuple[File, ...]) -> Iterator[Change]:

@@ -27,6 +27,7 @@ from shardwright.platforms.hosts.state.left_data import left_data
 from shardwright.platforms.hosts.state.marks import mark_of
 from shardwright.platforms.hosts.state.model import HostState
 from shardwright.platforms.hosts.state.running_instances import is_running, sha256_of
+from shardwright.platforms.hosts.state.unused_services import unused_service_files
 from shardwright.server.pending_settings import eviction_limit
 from shardwright.spec.model import ServiceManager
 
@@ -171,6 +172,7 @@ def _eviction_limits(blueprint: Blueprint, state: HostState) -> Iterator[Change]
 def _files(blueprint: Blueprint, state: HostState) -> Iterator[Change]:
     there = [f.path for f in blueprint.files if state.path(f.path).kind == "file"]
     there += [path for path in blueprint.optional_files if path not in there and state.path(path).kind == "file"]
+    there += unused_service_files(blueprint, state)
     beside = [i.config.removesuffix(".conf") for i in blueprint.instances]
     marks = [name + ending for name in beside for ending in (".expected", ".named", ".nodes.conf", ".seed")]
     marks += sorted({f"{parent(name)}/{KEY_RECORD}{ending}" for name in beside for ending in ("", ".new")})

@@ -317,6 +317,20 @@ beside() { # <a configuration>: what the guard noted beside the configurations, 
   if [ -f "$note" ] && read_first "$note"; then say key-record "$first"; fi
 }
 
+service_files() { # <file>...: the header decides, as the servers of a cluster a-haproxy have the unit name of the proxies of a
+  for service_file in "$@"; do
+    [ -f "$service_file" ] && [ -r "$service_file" ] || continue
+    # shellcheck disable=SC2094  # `say` only prints the name
+    while IFS= read -r header; do
+      case $header in
+        "# Written by shardwright for cluster $SW_CLUSTER:"*) say service-file "$service_file" ;;
+        '' | '#'*) continue ;;
+      esac
+      break
+    done <"$service_file"
+  done
+}
+
 certificates_in() { # FILE: without keys and other text; lines end in |
   sed -n '/BEGIN CERTIFICATE/,/END CERTIFICATE/p' "$1" | tr -d '\r\t' | tr '\n' '|'
 }
@@ -333,6 +347,7 @@ part_instances() {
   each "$SW_INSTANCES" one_instance
   config=${SW_INSTANCES#*|}
   beside "${config%%|*}"
+  service_files "/etc/systemd/system/shardwright-$SW_CLUSTER"-*@.service "/etc/init.d/shardwright-$SW_CLUSTER"-*
   left_data
 }
 

@@ -22,6 +22,13 @@ stop_direct() { # <control> <port>...
   run_script "$control" stop "$@"
 }
 
+stop_sidecar() { # <manager> <service>: an interrupted deploy may have noted it, but not written its service
+  case $1 in
+    systemd) stop_systemd "$2" || [ "$(systemctl show -p ActiveState --value "$2")" = inactive ] ;;
+    openrc) [ ! -e "/etc/init.d/$2" ] || stop_openrc "$2" ;;
+  esac
+}
+
 drop_files() { # <path>...
   [ "$own_uid" = 0 ] || { rm -f -- "$@"; return; }
   code=0
@@ -45,10 +52,11 @@ note_limits() { # <the servers' user, or nothing> <data directory>=<bytes>...: a
   if [ -n "$owner" ]; then as_account "$owner" "$@"; else "$@"; fi || true
 }
 
-drop_sidecar() { # <its files, without the extension> <its run directory> [its log]
-  drop_files "$1.conf" "$1.sidecar" "$2"/server.pid "$2"/config.sha256 ${3+"$3" "$3".*} \
+drop_sidecar() { # <its files, without the extension> <its run directory> [its log]: the note goes last
+  drop_files "$1.conf" "$2"/server.pid "$2"/config.sha256 ${3+"$3" "$3".*} \
     "$2"/haproxy.cfg "$2"/named.sock "$2"/worker.pid "$2"/events "$2"/proxy.pem "$2"/ca.crt
-  rmdir -- "$2" 2>/dev/null || return 0
+  rmdir -- "$2" 2>/dev/null
+  drop_files "$1.sidecar"
 }
 
 drop_cas() { rm -f -- "${1%/*}"/ca-????????.crt; } # <a file beside them>

@@ -367,6 +367,7 @@ class HostState:
         unfinished_takeovers: ports whose takeover has begun, and has not copied all data.
         retired_units: all names of the services that takeovers have replaced, or begun to.
         sidecars: port and service of each sidecar that a deploy has set up on the host.
+        service_files: paths of the cluster's unit templates and OpenRC scripts, without the template of its servers.
         unmarked: instances that have a pidfile but no mark that they run; a crash of these would go unnoticed.
         tokens: by instance, the token of its last start, unless it has ended in order.
         unwatched: ports whose guard has stopped copying `nodes.conf`.
@@ -477,6 +478,7 @@ class HostState:
     retired_units: tuple[str, ...] = ()
     pidfiles: tuple[tuple[str, int], ...] = ()
     sidecars: tuple[tuple[int, str], ...] = ()
+    service_files: tuple[str, ...] = ()
     unmarked: tuple[str, ...] = ()
     tokens: tuple[tuple[str, str], ...] = ()
     unwatched: tuple[int, ...] = ()

@@ -173,6 +173,7 @@ class _Reader:
             unfinished_takeovers=tuple(_number(r[0]) for r in self.all("takeover") if r[1] == "begun"),
             retired_units=tuple(name for r in self.all("takeover") for name in r[2].split()),
             sidecars=tuple((_number(r[0]), r[1]) for r in self.all("sidecar")),
+            service_files=tuple(r[0] for r in self.all("service-file")),
             pidfiles=tuple((r[0], _number(r[1])) for r in self.all("pidfile")),
             unmarked=tuple(r[0] for r in self.all("unmarked")),
             tokens=tuple((r[0], r[1]) for r in self.all("token")),
