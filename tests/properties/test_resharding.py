@@ -13,7 +13,7 @@ from tests.kit.fake_cluster.pods import FakePods
 from tests.kit.simulation.stepwise import Stepwise
 
 from shardwright.errors import PlanError
-from shardwright.model.plan import Plan, Replicate, Step, Until
+from shardwright.model.plan import Plan, Replicate, Restart, Step, Until
 from shardwright.model.seat import Seat
 from shardwright.model.slot_steps import MigrateSlots
 from shardwright.model.slots import SLOT_COUNT, SlotSet
@@ -357,6 +357,25 @@ def test_a_replica_stays_while_its_successor_still_syncs() -> None:
     assert not made.hazards
     assert made.phases[0].until is Until.LINKED
     assert not made.phases[0].steps
+
+
+def test_a_replica_that_still_syncs_gets_its_upgrade_before_it_follows_a_newer_primary() -> None:
+    world, wanted = growth(2, 4, [3])
+    fitted, state = world.fitted(wanted)
+    moving = next(shard.members[1:] for shard in fitted.shards if shard.primary.host == "h3")
+    nodes, outdated = {}, {}
+    for seat, node in state.nodes.items():
+        view = replace(node.view, version="9.1.2" if seat.host == "h3" else "8.1.1")
+        if seat.host != "h3":
+            outdated[seat] = ("its binary was replaced",)
+        if seat in moving:
+            view = replace(view, primary_link_up=False, syncing=True)
+        nodes[seat] = replace(node, view=view)
+    made = plan(fitted, replace(state, nodes=nodes, outdated=outdated))
+    assert len(moving) == 2
+    for seat in moving:
+        kinds = [type(step) for step in made.steps if isinstance(step, Restart | Replicate) and step.node == seat]
+        assert kinds == [Restart, Replicate]
 
 
 def test_a_target_without_room_is_refused() -> None:

@@ -19,6 +19,7 @@ from dataclasses import dataclass
 
 from shardwright.members.replication.downtime import LEAVE_RUNNING, hazards_without_successor, write_pause_hazard
 from shardwright.members.replication.hand_over import Candidate, successor
+from shardwright.members.replication.held_servers import is_held
 from shardwright.members.replication.older_replicas import engine_ranks
 from shardwright.members.replication.recopy import possible_successors
 from shardwright.members.replication.roll import START_LIMIT, RollingShard, may_have_damaged_aof, restart_limit, roll
@@ -122,9 +123,7 @@ def upgrade_first_phases(
         require_upgrade_path(topology, node.seat, node.view)
         restart = _restart_step(topology, node.seat, state)
         phase = Phase(restart.verb, (restart,), Until.STARTED, _limit(state, (node.seat,)))
-        # A held primary feeds no replica before its release.
-        awaits_primary = _lags(node) and node.seat not in state.stranded
-        if node.slots or awaits_primary:
+        if node.slots or _awaits_primary(node, state):
             late.append(phase)
         else:
             early.append(phase)
@@ -167,6 +166,14 @@ def _goes_first(topology: Topology, node: Seat, state: ClusterState) -> bool:
 
 def _lags(node: NodeState) -> bool:
     return node.primary_id is not None and (not node.view.primary_link_up or node.view.syncing)
+
+
+def _awaits_primary(node: NodeState, state: ClusterState) -> bool:
+    """Whether this replica can't sync yet. A held primary feeds it after its release, and the plan is made again then."""
+    if not _lags(node) or node.seat in state.stranded:
+        return False
+    primary = state.followed.get(node.seat)
+    return primary is None or is_held(state.nodes[primary].view)
 
 
 def _rolling_shard(shard: Shard, primary: Seat, state: ClusterState, outdated: Collection[Seat]) -> RollingShard:
