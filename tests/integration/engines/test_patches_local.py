@@ -136,6 +136,9 @@ def test_a_standing_consent_does_not_restart_a_single_server_but_the_hint_does(t
 
         (line,) = set(re.findall(r'write (version: "\S+") under engine', text_of(result)))
         local.write(spec.replace("engine: bundled", f"engine: {{product: bundled, {line}}}"))
+        preview = local.shardwright("plan", ".", "--no-restart", "--full")
+        assert "on the old program" in text_of(preview)
+        assert "with the new program" not in text_of(preview)
         assert local.shardwright("deploy", ".", *consent).code == 0
         assert running(ports, "valkey_version") == [read_manifest(default_bundle()).version]
 

@@ -57,7 +57,7 @@ from shardwright.platforms.hosts.blueprint.model import File
 from shardwright.platforms.hosts.blueprint.paths import HostPaths
 from shardwright.platforms.hosts.changes import retired_files
 from shardwright.platforms.hosts.changes.actions import InstallPackages
-from shardwright.platforms.hosts.changes.meanings import coming_restart, meaning
+from shardwright.platforms.hosts.changes.meanings import coming_restart, meaning, waiting_program
 from shardwright.platforms.hosts.changes.pending_files import (
     switches_servers,
     user_changes,
@@ -444,7 +444,9 @@ class HostSite(RunHosts, FiltersBus, KeepsDisks, KeepsLook, OffersRoll, StartsSe
         in_order = sorted(wanted, key=lambda change: not isinstance(change.action, InstallPackages))
         changes = [meaning(change, *host.blueprint_and_state) for change in in_order]
         if waiting := awaits_program(*host.blueprint_and_state):  # first: it affects clients, and long lists are cut
-            changes.insert(0, coming_restart(waiting))
+            request = self.session.request
+            follows_hosts = request.restart and request.plan is None and request.out is None
+            changes.insert(0, coming_restart(waiting) if follows_hosts else waiting_program(waiting))
         changes[:0] = takeover.announcements(host)
         changes += firewall.later_changes(*host.blueprint_and_state, allow)
         changes += [text for text, _ in retired_files.after_proof(*host.blueprint_and_state)]

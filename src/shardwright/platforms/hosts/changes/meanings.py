@@ -60,6 +60,13 @@ def coming_restart(names: tuple[str, ...]) -> str:
     return explained(text, SpecChange(Action.CHANGE, "engine", only_on=names, cost=cost, note="a new program"))
 
 
+def waiting_program(names: tuple[str, ...]) -> str:
+    """Like `coming_restart`, for a run in which a new program alone restarts no server."""
+    text = f"leave {', '.join(names)} on the old program, unless the steps have a restart"
+    note = "a new program, in use only after a restart"
+    return explained(text, SpecChange(Action.CHANGE, "engine", only_on=names, note=note))
+
+
 def _sidecar_restart(action: actions.RestartInstances, blueprint: Blueprint) -> SpecChange:
     sidecar = action.instances[0]  # each has a step of its own
     return SpecChange(
