@@ -149,3 +149,12 @@ def test_a_corrected_image_reaches_the_pod_that_was_left_to_the_kubelet():
     deployment.clock.every(0.25, repair_with_new_pod)
     assert deployment.reconcile({"exporter": {"image": "exporter:2"}}).report.healthy
     assert "exporter:1" not in str(deployment.kubernetes.members)
+
+
+@pytest.mark.parametrize("code", [None, 403], ids=["no event", "events are forbidden"])
+def test_a_trial_without_a_pod_needs_no_event(code):
+    deployment = deployed("standalone")
+    deployment.fault = lambda _, target: code if "/events" in target and "-trial-" in target else None
+    # The namespace refuses the small pod. The second try has the resources of a server.
+    deployment.kubernetes.only_limit = "1Gi"
+    assert deployment.deploy(EXPORTER, allow=RESTARTS).report.healthy

@@ -125,6 +125,8 @@ class FakeApi:
         terms = [term for term in query.get("labelSelector", "").split(",") if term]
         objects = [found for _, found in sorted(self.objects[kind].items())]
         items = [found for found in objects if all(_has(found["metadata"].get("labels", {}), term) for term in terms)]
+        for term in filter(None, query.get("fieldSelector", "").split(",")):
+            items = [found for found in items if _has_field(found, term)]
         return {"metadata": {"resourceVersion": str(self._version)}, "items": items}
 
     def _write(self, method: str, kind: str, name: str, body: str, content_type: str) -> dict:
@@ -217,6 +219,15 @@ def _has(labels: dict[str, str], term: str) -> bool:
     if equals:
         return labels.get(name) == value
     return name[1:] not in labels if name.startswith("!") else name in labels
+
+
+def _has_field(found: dict, term: str) -> bool:
+    """`term` is PATH=VALUE or PATH!=VALUE."""
+    path, _, wanted = term.partition("=")
+    value = found
+    for name in path.removesuffix("!").split("."):
+        value = value.get(name, {})
+    return value != wanted if path.endswith("!") else value == wanted
 
 
 def _kind_and_name(path: str) -> tuple[str, str]:

@@ -21,7 +21,7 @@ from shardwright.model.process import SERVER
 from shardwright.model.progress import Progress, reporting
 from shardwright.model.report import Finding, Severity
 from shardwright.platforms.kubernetes.containers import sidecar_secret
-from shardwright.platforms.kubernetes.control.client.api import Api, Object, Status
+from shardwright.platforms.kubernetes.control.client.api import Api, Object, Status, if_allowed
 from shardwright.platforms.kubernetes.control.client.port_forward import PodStreams
 from shardwright.platforms.kubernetes.control.pods.trial_sets import START_LIMIT, end_trials, running_trial, watch_trial
 from shardwright.platforms.kubernetes.control.rollout.outdated_pods import read_templates
@@ -214,13 +214,15 @@ def _await_images(
     meanwhile: Callable[[], object],
 ) -> Object:
     wait = Wait(clock, 2 * START_LIMIT, pause=0.3, longest_pause=1.0)
+    refusals = f"involvedObject.name={name},reason=FailedCreate"
     pod = None
     for found in watch_trial(api, wait, spec.name, owner):
         meanwhile()
         if found is None:
-            events = api.objects("Event", fieldSelector=f"involvedObject.name={name},reason=FailedCreate")
-            if events:
-                raise _NoRoom(last_warnings(events)[name][1])
+            # An event only shortens the wait.
+            events = if_allowed(lambda: api.objects("Event", fieldSelector=refusals))
+            if warning := last_warnings(events or ()).get(name):
+                raise _NoRoom(warning[1])
             continue
         pod = pod_state(found)
         containers = found["status"].get("containerStatuses") or ()
