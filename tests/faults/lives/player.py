@@ -246,7 +246,9 @@ class _Player:
             self._heal()
             self.judge.run(Call(DEPLOY, self.refused))
             self._pass(2 * self.site.node_timeout)
-        self.judge.check_data(self.user.spec)
+        # Repairs don't finish a killed deploy. Only the next good commit does.
+        if len(self.servers.specs) == 1:
+            self.judge.check_data(self.user.spec)
 
     def _outage(self):
         self.site.sleep(1.1)
