@@ -45,7 +45,10 @@ def to_set(found: Users, security: Security) -> frozenset[str]:
 
 def _lacks_enabled_commands(found: Users, security: Security) -> bool:
     """Whether `default` gets back a command such as CONFIG. That comes first: the run may have no other login."""
-    if STAND_IN not in found or not found[STAND_IN].active or not security.default.enabled:
+    has_stand_in = STAND_IN in found and found[STAND_IN].active
+    # The step that adds the stand-in must not leave another user to set.
+    gets_stand_in = any(user.name == STAND_IN for user in security.member_users)
+    if not (has_stand_in or gets_stand_in) or not security.default.enabled:
         return False
     missing = grants(" ".join(security.default.rules))[1] - grants(found[DEFAULT].rules)[1]
     return not missing.issubset(DISPENSABLE)

@@ -146,7 +146,7 @@ class Spec:
     def operator_login(self):
         """The user who may do everything, and its password."""
         for name, role in self.users.items():
-            if role == "operator":
+            if role == "operator" and name != "default":
                 return name, self.password(f"users.{name}.password")
         disables_config = 'CONFIG ""' in self.get("settings.rename-command", ())
         if disables_config or (self.get("sentinel.open") and self.password()):

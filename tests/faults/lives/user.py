@@ -128,7 +128,7 @@ class User:
         if "tls-changed" in codes or ("password-refused" in codes and not call.spec.password()):
             return self._after_downtime(call, refusal)
         if "password-refused" in codes:
-            return self._with_previous_password(call, refusal)
+            return self._after_demotion(call, refusal) or self._with_previous_password(call, refusal)
         if codes == {"data-dir-unmarked"} and self.has_lost_a_disk and "starts-empty" not in call.allow:
             return replace(call, allow=(*call.allow, "starts-empty"))
         implied = set()
@@ -144,6 +144,18 @@ class User:
         if not hint or not any(needs_downtime(old, call.spec) for old in self.servers.specs):
             raise failure(call, refusal)
         self.type(Call(REMOVE, self.spec, allow=(hint[1],)))
+        return call
+
+    def _after_demotion(self, call, refusal):
+        """Deploy a removed operator with the role in the hint. None if the call removes no operator."""
+        hint = re.search(r"put it back with its password and +role: (\w+)", refusal.error)
+        edit = {}
+        for name, role in self.spec.users.items():
+            if hint and role == "operator" and call.spec.users.get(name, "none") == "none":
+                edit |= self.spec.section(f"users.{name}") | {f"users.{name}.role": hint[1]}
+        if not edit:
+            return None
+        self.type(replace(call, spec=call.spec.edited(edit)))
         return call
 
     def _with_previous_password(self, call, refusal):

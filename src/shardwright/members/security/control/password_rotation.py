@@ -492,14 +492,30 @@ class Rotation:
         said = ""
         if isinstance(phase.steps[0], SwapPassword):
             return self.send_swaps(found)
-        for login in dict.fromkeys(found.entered[step.node] for step in phase.steps):
-            steps = [step for step in phase.steps if found.entered[step.node] == login]
-            batches = {step.node: self._commands(step, found) for step in steps}
+        commands = partial(self._commands, found=found)
+        logins = {step.node: self.prepare_login(step, found, commands) for step in phase.steps}
+        for login in dict.fromkeys(logins.values()):
+            batches = {step.node: commands(step) for step in phase.steps if logins[step.node] == login}
             for answer in self.ask_as(login, batches).values():
                 replies = [] if isinstance(answer, Silence) else answer
                 errors = [r.message for r in replies if isinstance(r, ReplyError)]
                 said = said or f"({answer.reason})" if isinstance(answer, Silence) else said or " ".join(errors[:1])
         return said
+
+    def prepare_login(self, step: Step, found: Survey, commands: Callable[[Step], Sequence[Command]]) -> Login | None:
+        """Return the login that can send all `commands` of this step to a server or Sentinel.
+
+        A former operator would lose its rights in the middle of them. So it sets only the user of `Security.login`,
+        and that user sends the step.
+        """
+        entered, own = found.entered[step.node], self.security.login
+        if not isinstance(step, SetUsers) or entered is None or own is None:
+            return entered
+        demoted = {user.name for user in self.security.others if user.role is not Role.OPERATOR}
+        if entered.user not in demoted.intersection(step.users):
+            return entered
+        self.ask_as(entered, {step.node: commands(replace(step, users=(own.user,)))})
+        return own
 
     def send_swaps(self, found: Survey, save: Sequence[Command] = ()) -> str:
         """Send a `swap_phase` to servers or Sentinels, and then `save`. Returns the first error message.
@@ -571,7 +587,8 @@ def refused(seats: Sequence[Seat], security: Security, who: str = "") -> Observa
         hint = (
             "give the servers' password as security.password. To remove the password: with the old cluster.yml, stop the "
             f"cluster, which keeps its saved data:  shardwright remove {ENVIRONMENT} --data allow=stops-servers  and deploy "
-            "with the new one"
+            "with the new one. If you have only removed an operator, put it back, and first deploy without the entry "
+            "default under users, and with ACL enabled"
         )
         text = f"{who}{_listed(seats)} refused access without a password"
         return LoginRefused("password-refused", text, hint=hint)
@@ -580,7 +597,8 @@ def refused(seats: Sequence[Seat], security: Security, who: str = "") -> Observa
         f"{who}{_listed(seats)} refused {fields}",
         hint="use the servers' current password. To change it, put it into a variable such as OLD_PASSWORD, and add  "
         "previous: {env: OLD_PASSWORD}  under security, beside the new one (security.previous). If it is lost:  "
-        "shardwright explain incidents",
+        "shardwright explain incidents  If you have removed an operator, the other users may lack its rights: put it back "
+        "with its password and  role: app  and deploy, before you remove it",
     )
 
 

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
+from functools import partial
 
 from shardwright.engines.acl_roles import Role
 from shardwright.errors import ApplyError
@@ -328,11 +329,13 @@ def _send(phase: Phase, found: Survey, topology: Topology, rotation: Rotation) -
         return refusal, [refusal] if refusal else []
     refusal = ""
     unsaved = []
+    commands_of = partial(password_commands, name=topology.primary_name, security=rotation.security)
     for step in phase.steps:
-        commands = password_commands(step, topology.primary_name, rotation.security)
+        login = rotation.prepare_login(step, found, commands_of)
+        commands = commands_of(step)
         if isinstance(step, SetUsers | LimitUsers):
             commands = (*commands, *role_resets(step.users, found.standings[step.node]))
-        answer = rotation.ask_as(found.entered[step.node], {step.node: (*commands, SAVE_SENTINEL)})[step.node]
+        answer = rotation.ask_as(login, {step.node: (*commands, SAVE_SENTINEL)})[step.node]
         if isinstance(answer, Silence):
             refusal = answer.detail
         elif errors := [reply.message for reply in answer if isinstance(reply, ReplyError)]:
