@@ -84,6 +84,39 @@ def test_a_restart_without_a_last_snapshot_needs_a_second_consent(aof: bool, on_
     assert [hazard.code for hazard in made.hazards] == ["restarts-without-replica", *["restart-loses-keys"] * loses]
 
 
+CACHE = "persistence: {aof: false, save: []}\n"
+SNAPSHOTS = "persistence: {aof: false, save: ['3600 1']}\n"
+AOF = "persistence: {aof: true}\n"
+NOSAVE = "settings: {shutdown-on-sigterm: nosave}\n"
+
+
+def restart_after_edit(old: str, new: str, **changed: object) -> dict[str, str]:
+    """The harms, by consent, of a plan that changes settings and then restarts the only server."""
+    settings = {"shutdown-on-sigterm": "default"} | dict(environment(ONE + old).mode.topology.settings)
+    running = alone(settings=settings, aof_enabled=settings["appendonly"] == "yes")
+    state = replace(running, outdated={A: ("its binary was replaced",)}, **changed)
+    return {hazard.code: hazard.harm for hazard in plan(environment(ONE + new).mode.topology, state).hazards}
+
+
+@pytest.mark.parametrize(
+    ("old", "new"),
+    [(AOF, CACHE), (SNAPSHOTS, CACHE), (SNAPSHOTS, SNAPSHOTS + NOSAVE), (AOF + NOSAVE, SNAPSHOTS + NOSAVE)],
+)
+def test_a_restart_needs_the_consent_for_what_new_settings_no_longer_save(old: str, new: str) -> None:
+    assert restart_after_edit(old, new)["restart-loses-keys"].startswith("with the new settings, ")
+
+
+@pytest.mark.parametrize(("old", "new"), [(CACHE, AOF), (CACHE, SNAPSHOTS), (SNAPSHOTS + NOSAVE, AOF + NOSAVE)])
+def test_a_restart_needs_no_consent_for_what_new_settings_save(old: str, new: str) -> None:
+    assert "restart-loses-keys" not in restart_after_edit(old, new)
+
+
+def test_persistence_that_the_server_has_refused_saves_no_keys() -> None:
+    harms = restart_after_edit(CACHE, SNAPSHOTS, refused=frozenset({(A, "save")}))
+    assert "keeps nothing on disk" in harms["restart-loses-keys"]
+    assert harms["restarts-without-replica"].endswith("until it has started")
+
+
 @pytest.mark.parametrize("changed", [{"watchers": 3}, {"primary": AT[B]}])
 def test_a_member_of_a_larger_deployment_is_not_standalone(changed) -> None:
     topology = environment(ONE).mode.topology

@@ -90,7 +90,7 @@ def plan(topology: Topology, state: State) -> Plan:
     state = replace(state, sentinels={**state.sentinels, **idle})
     state = _without_stranded_holds(topology, state)
     leaving = tuple(leaving_phases(topology, state))
-    rolled, hazards = rolling_restart(topology, state, primary)
+    rolled, hazards = rolling_restart(topology, state, primary, _settings(topology, state, primary, rolled=()))
     state = replace(state, differing=with_copied_successors(state.differing, steps_of(rolled)))
     recopies, recopy_risks = _recopies(topology, state, primary)
     watches = tuple(_watches(topology, state, primary))

@@ -10,7 +10,7 @@ from collections.abc import Iterator, Sequence
 from dataclasses import replace
 
 from shardwright.members.replication.clocks import expires_early
-from shardwright.members.replication.downtime import hazards_without_successor, write_pause_hazard
+from shardwright.members.replication.downtime import hazards_without_successor, planned_settings, write_pause_hazard
 from shardwright.members.replication.older_replicas import newer_members
 from shardwright.members.replication.recopy import without_index
 from shardwright.members.replication.resync import resync
@@ -22,6 +22,7 @@ from shardwright.members.replication.zones import in_primary_zone, primary_zone
 from shardwright.members.settings.restart_needs import needs_rewrite, require_upgrade_path
 from shardwright.model.plan import Failover, Hazard, Phase, Restart, Until, steps_of
 from shardwright.model.seat import Seat
+from shardwright.model.servers import Settings
 from shardwright.modes.sentinel.standalone import restart_hazards
 from shardwright.modes.sentinel.state import State
 from shardwright.modes.sentinel.switchover import next_primary, switchover_phases
@@ -29,8 +30,12 @@ from shardwright.modes.sentinel.topology import Topology
 from shardwright.server.limits import replicas_to_write
 
 
-def rolling_restart(topology: Topology, state: State, primary: Seat) -> tuple[tuple[Phase, ...], tuple[Hazard, ...]]:
+def rolling_restart(
+    topology: Topology, state: State, primary: Seat, settings: Sequence[Phase] = ()
+) -> tuple[tuple[Phase, ...], tuple[Hazard, ...]]:
     """The phases for all needed restarts, and for the primary or zone that the user chose; with their hazards.
+
+    `settings` are the phases that change settings before the restarts.
 
     Raises:
         PlanError: ``downgrades``, ``upgrade-path``, ``sync-lacks-memory``.
@@ -41,7 +46,8 @@ def rolling_restart(topology: Topology, state: State, primary: Seat) -> tuple[tu
     phases = [*_sentinel_phases(topology, state)]
     # The server is standalone, or all its replicas are down.
     if todo and topology.nodes == (primary,):
-        return (*phases, _restart(topology, primary, state)), tuple(restart_hazards(topology, primary, state))
+        hazards = restart_hazards(topology, primary, state, planned_settings(primary, settings))
+        return (*phases, _restart(topology, primary, state)), tuple(hazards)
     if todo and state.servers[primary].keys:
         require_sync_memory(primary, state.servers[primary].memory, state.memory.get(primary, 0))
     first: tuple[Phase, ...] = ()
@@ -59,7 +65,7 @@ def rolling_restart(topology: Topology, state: State, primary: Seat) -> tuple[tu
         else:
             phases += [_restart(topology, seat, state) for seat in turn]
     if stays:
-        return tuple(phases), tuple(_unwatched_hazards(primary, state))
+        return tuple(phases), tuple(_unwatched_hazards(primary, state, planned_settings(primary, settings)))
     asked = topology.asked_primary
     if asked is None and not leading.in_primary_zone and primary_zone(topology):
         unfit = {*newer_members(topology.nodes, state.servers, state.upgraded), *without_index(state.differing)}
@@ -97,12 +103,13 @@ def keeps_its_role(topology: Topology, state: State, primary: Seat) -> bool:
     return is_old and stays and not state.watches
 
 
-def _unwatched_hazards(primary: Seat, state: State) -> Iterator[Hazard]:
+def _unwatched_hazards(primary: Seat, state: State, new_settings: Settings) -> Iterator[Hazard]:
     return hazards_without_successor(
         primary.name,
         state.servers[primary],
         outage=f"no Sentinel watches {primary}, so it stays the primary: it serves no client during its takeover",
         key_loss="",
+        new_settings=new_settings,
     )
 
 

@@ -5,11 +5,12 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from shardwright.errors import PlanError
-from shardwright.members.replication.downtime import LEAVE_RUNNING, hazards_without_successor
+from shardwright.members.replication.downtime import LEAVE_RUNNING, hazards_without_successor, keeps_nothing
 from shardwright.model.hazard_kind import HazardKind
 from shardwright.model.plan import Hazard
 from shardwright.model.report import Finding, Severity
 from shardwright.model.seat import Seat
+from shardwright.model.servers import Settings
 from shardwright.model.wording import count
 from shardwright.modes.sentinel.state import ServerView, State
 from shardwright.modes.sentinel.topology import Topology
@@ -47,19 +48,22 @@ def promotion_hazards(state: State) -> Iterator[Hazard]:
             yield Hazard(HazardKind.DISCARDS_WRITES, seat.name, text)
 
 
-def restart_hazards(topology: Topology, server: Seat, state: State) -> Iterator[Hazard]:
-    """The hazards of restarting the only server."""
+def restart_hazards(topology: Topology, server: Seat, state: State, new_settings: Settings) -> Iterator[Hazard]:
+    """The hazards of restarting the only server, after it has got `new_settings`."""
     view, keys = state.servers[server], count(state.servers[server].keys, "key")
     if removed_modules(topology.modules, view.modules):
         keys += "; if a removed module wrote into every snapshot, it stays down until you list the module again"
+    is_takeover = server in state.unmanaged
+    until = "it has started" if keeps_nothing(view, new_settings) and not is_takeover else f"it has loaded its {keys}"
     key_loss = f"{server} keeps nothing on disk and has no replica: a restart deletes its {count(view.keys, 'key')}"
     return hazards_without_successor(
         server.name,
         view,
-        outage=f"{server} must be restarted and has no replica: it serves no client until it has loaded its {keys}",
-        key_loss="" if server in state.unmanaged else key_loss,
+        outage=f"{server} must be restarted and has no replica: it serves no client until {until}",
+        key_loss="" if is_takeover else key_loss,
         storage_loss=state.storage_losses.get(server, ""),
         way_out=LEAVE_RUNNING,
+        new_settings=new_settings,
     )
 
 

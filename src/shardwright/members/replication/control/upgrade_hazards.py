@@ -34,6 +34,7 @@ def upgrade_hazards(
                     outage=f"{seat} must be restarted and has no replica: it serves nobody until it has loaded its data",
                     key_loss=f"{seat} keeps nothing on disk and has no replica: a restart loses its {view.keys:,} keys",
                     way_out=LEAVE_RUNNING,
+                    new_settings=settings,
                 )
     if resyncs and replicas and replicas_to_write(dict(settings)) == replicas:
         yield write_pause_hazard("primaries", "min-replicas-to-write asks for all replicas: a primary", resyncs)

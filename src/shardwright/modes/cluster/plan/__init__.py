@@ -143,7 +143,9 @@ def _phases(topology: Topology, state: ClusterState) -> tuple[list[Phase | None]
     spares = kept_spares(topology, state, handed)
     succeed = allow_replica_migration_phase(topology, state, (closing, move))
     upgrades, late_upgrades = upgrade_first_phases(topology, state, (*gathering, drained))
-    rolled = rolling_restart(topology, state, assignment, {step.node for step in steps_of(upgrades + late_upgrades)})
+    settings = settings_phases(topology, state, assignment, (prepare, feeding, electable, succeed, room), spares)
+    upgraded = {step.node for step in steps_of(upgrades + late_upgrades)}
+    rolled = rolling_restart(topology, state, assignment, upgraded, settings)
     joining = introduce or gathering
     early, late = (None, closing) if handed and joining else (closing, None)
     phases = [
@@ -170,7 +172,7 @@ def _phases(topology: Topology, state: ClusterState) -> tuple[list[Phase | None]
         dismiss,
         forget_phase(topology, state, dismiss),
         redirect_phase(topology, state, handed),
-        *settings_phases(topology, state, assignment, (prepare, feeding, electable, succeed, room), spares),
+        *settings,
         *rolled.phases,
         *restart_spares_phases(topology, state, spares),
         waiting_settings_phase(topology, state.views, {*state.outdated, *state.restarted}),

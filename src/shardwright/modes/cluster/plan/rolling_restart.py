@@ -17,7 +17,12 @@ from __future__ import annotations
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 
-from shardwright.members.replication.downtime import LEAVE_RUNNING, hazards_without_successor, write_pause_hazard
+from shardwright.members.replication.downtime import (
+    LEAVE_RUNNING,
+    hazards_without_successor,
+    planned_settings,
+    write_pause_hazard,
+)
 from shardwright.members.replication.hand_over import Candidate, successor
 from shardwright.members.replication.held_servers import is_held
 from shardwright.members.replication.older_replicas import engine_ranks
@@ -50,11 +55,16 @@ class RollingRestart:
 
 
 def rolling_restart(
-    topology: Topology, state: ClusterState, assignment: Assignment, earlier: Collection[Seat] = ()
+    topology: Topology,
+    state: ClusterState,
+    assignment: Assignment,
+    earlier: Collection[Seat] = (),
+    settings: Sequence[Phase] = (),
 ) -> RollingRestart:
     """Plan the restart of the outdated nodes of `topology`. No phases if no node is outdated.
 
-    Those in `earlier` restart in earlier phases, so they count only for the checks and hazards.
+    Those in `earlier` restart in earlier phases, so they count only for the checks and hazards. `settings` are the
+    phases that change settings before the restarts.
 
     Raises:
         PlanError: ``downgrades``, ``upgrade-path``, ``sync-lacks-memory``.
@@ -80,7 +90,7 @@ def rolling_restart(
             steps = tuple(_restart_step(topology, seat, state) for seat in turn)
             phases.append(Phase(steps[0].verb, steps, Until.RESTARTED, _limit(state, turn)))
     singles = [shard.primary for shard in shards if shard.successor is None and shard.primary in outdated]
-    hazards = [hazard for seat in singles for hazard in _hazards_without_replica(seat, state)]
+    hazards = [hazard for seat in singles for hazard in _hazards_without_replica(seat, state, settings)]
     hazards += write_pause_hazards(topology, state, outdated - state.stranded.keys())
     return RollingRestart(tuple(phases), tuple(hazards), leading)
 
@@ -187,7 +197,7 @@ def _rolling_shard(shard: Shard, primary: Seat, state: ClusterState, outdated: C
     return RollingShard(shard.members, primary, best.seat if best is not None else None)
 
 
-def _hazards_without_replica(primary: Seat, state: ClusterState) -> Iterator[Hazard]:
+def _hazards_without_replica(primary: Seat, state: ClusterState, settings: Sequence[Phase]) -> Iterator[Hazard]:
     view = state.nodes[primary].view
     slots = len(state.nodes[primary].slots)
     key_loss = f"{primary} keeps nothing on disk and has no replica: its {view.keys:,} keys are lost by a restart"
@@ -199,6 +209,7 @@ def _hazards_without_replica(primary: Seat, state: ClusterState) -> Iterator[Haz
         key_loss="" if primary in state.unmanaged else key_loss,
         storage_loss=state.storage_losses.get(primary, ""),
         way_out=LEAVE_RUNNING,
+        new_settings=planned_settings(primary, settings),
     )
 
 
