@@ -131,6 +131,8 @@ class User:
             return self._after_demotion(call, refusal) or self._with_previous_password(call, refusal)
         if codes == {"data-dir-unmarked"} and self.has_lost_a_disk and "starts-empty" not in call.allow:
             return replace(call, allow=(*call.allow, "starts-empty"))
+        if codes == {"confirmation-differs"} and "--delete-data" not in call.words:
+            return self._with_deletion(call, refusal)
         implied = set()
         for old in self.servers.specs:
             implied |= implied_consents(call.words[0], old, call.spec)
@@ -145,6 +147,14 @@ class User:
             raise failure(call, refusal)
         self.type(Call(REMOVE, self.spec, allow=(hint[1],)))
         return call
+
+    def _with_deletion(self, call, refusal):
+        """In pods, the removal of a plain cache counts as the deletion of its data."""
+        hint = re.search(r"to delete them anyway: (--delete-data) (\S+)", refusal.error)
+        if not hint or call.spec.persistence != "none":
+            raise failure(call, refusal)
+        self.application.losses.add("no-persistence")
+        return replace(call, words=(*call.words, *hint.groups()))
 
     def _after_demotion(self, call, refusal):
         """Deploy a removed operator with the role in the hint. None if the call removes no operator."""
