@@ -29,7 +29,7 @@ OF_THE_ROLE = ("replicaof", "slaveof")
 """Settings in which a primary differs from its replicas."""
 ONLY_WITH_TLS = ("tls-auth-clients", "tls-ca-cert-file", "tls-cert-file", "tls-key-file")
 SIDECAR, STRANGER = "shardwright:member:sidecar", "shardwright:member:stranger"
-MEMBER_ID = re.compile(r"shardwright:member:replication:[\w-]+\.([0-9a-f]{12})\b")
+MEMBER_ID = re.compile(r"shardwright:member:replication:([\w-]+\.[0-9a-f]{12})\b")
 
 
 class Fault(Exception):
@@ -483,18 +483,27 @@ def _by_command(rules):
 
 
 def _member_id(picture):
-    """The hash in the names of the members' users; empty if they have none."""
+    """The ID in the names of the members' users; empty if they have none."""
     found = MEMBER_ID.search(repr(picture.processes))
     return found[1] if found else ""
 
 
 def _with_member_id(picture, old, new):
+    """The ID also picks the public password of open Sentinels, which is the only one that `STRANGER` lacks."""
+    old_password, new_password = (f"shardwright:open:{sha256(one.encode()).digest()[0]:03}" for one in (old, new))
+    old_rule, new_rule = (f"#{sha256(one.encode()).hexdigest()}" for one in (old_password, new_password))
+
+    def renamed(text):
+        return text.replace(old, new).replace(old_password, new_password)
+
     processes = {}
     for place, process in picture.processes.items():
-        settings = {name: value.replace(old, new) for name, value in process.settings.items()}
-        users = {name.replace(old, new): rules for name, rules in process.users.items()}
+        settings = {name: renamed(value) for name, value in process.settings.items()}
+        users = {renamed(name): rules for name, rules in process.users.items()}
+        if STRANGER in users:
+            users[STRANGER] = [old_rule if rule == new_rule else rule for rule in users[STRANGER]]
         processes[place] = process._replace(settings=settings, users=users)
-    return Picture(processes, {name: text.replace(old, new) for name, text in picture.files.items()})
+    return Picture(processes, {name: renamed(text) for name, text in picture.files.items()})
 
 
 def _file_without_chance(text):
