@@ -20,6 +20,7 @@ from shardwright.server.settings_diff import differing_settings, is_live
 
 BYTES_A_SECOND = 10 * 2**20
 """Bytes per second that the slowest disk writes."""
+_PERSISTENCE = ("appendonly", "appendfsync", "save")
 
 
 def setting_steps(seat: Seat, view: ObservedServer, wanted: Mapping[str, str]) -> Iterator[Configure]:
@@ -29,6 +30,14 @@ def setting_steps(seat: Seat, view: ObservedServer, wanted: Mapping[str, str]) -
             leaves_aof = (name, value) == ("appendonly", "no") and bool(wanted.get("save", view.settings.get("save")))
             change = setting_change(name, view.settings[name], value, view, AT_ONCE)
             yield Configure(seat, name, value, after_snapshot=leaves_aof, change=change)
+
+
+def persistence_steps(seat: Seat, view: ObservedServer, wanted: Mapping[str, str]) -> list[Configure]:
+    """Those of `setting_steps` that a server gets even if it is no member.
+
+    Its configuration and its data files must fit what it runs with. Otherwise, a restart would load the wrong file.
+    """
+    return [step for step in setting_steps(seat, view, wanted) if step.setting in _PERSISTENCE]
 
 
 def buffer_steps(

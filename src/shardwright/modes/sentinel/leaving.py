@@ -9,8 +9,10 @@ from __future__ import annotations
 from collections.abc import Iterator
 from dataclasses import replace
 
-from shardwright.model.plan import Phase, Shutdown, Until
+from shardwright.members.settings.setting_trials import persistence_steps, setting_phases
+from shardwright.model.plan import Configure, Phase, Shutdown, Until
 from shardwright.model.sentinel_steps import Detach, StopMonitoring
+from shardwright.model.servers import settings_on
 from shardwright.modes.sentinel.forget_lost import LIMIT, forget_phase
 from shardwright.modes.sentinel.state import State
 from shardwright.modes.sentinel.topology import Topology
@@ -30,6 +32,17 @@ def leaving_phases(topology: Topology, state: State) -> Iterator[Phase]:
         yield from map(forget_phase, topology.sentinels)
 
 
+def released_persistence_phases(topology: Topology, state: State) -> tuple[Phase, ...]:
+    """Change the persistence of leaving servers. This comes last, because a bad disk may be the reason why they leave."""
+    views = {**state.servers, **state.released_servers}
+    steps: list[Configure] = []
+    for seat in topology.spares:
+        if seat in views and seat not in topology.left_out:
+            steps += persistence_steps(seat, views[seat], settings_on(topology, seat.host))
+    memory = {seat: view.memory for seat, view in views.items()}
+    return setting_phases(steps, untried=(), primaries=(), memory=memory)
+
+
 def without_departed(topology: Topology, state: State) -> State:
     """`state` without leaving Sentinels that watch nothing, and without leaving servers that are detached.
 
@@ -46,5 +59,6 @@ def without_departed(topology: Topology, state: State) -> State:
         sentinels={seat: view for seat, view in state.sentinels.items() if seat not in gone},
         silences={seat: why for seat, why in state.silences.items() if seat not in gone},
         released_sentinels=frozenset(gone & state.sentinels.keys()),
+        released_servers={seat: view for seat, view in state.servers.items() if seat in gone},
         departed=frozenset(at for seat, at in places.items() if seat in gone),
     )

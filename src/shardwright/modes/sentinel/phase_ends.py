@@ -90,9 +90,10 @@ def _not_back(node: Seat, topology: Topology, before: State, state: State) -> It
 
 
 def _not_set(node: Seat, name: str, value: str, state: State) -> Iterator[str]:
-    if node in state.servers:
-        view = state.servers[node]
+    if view := state.servers.get(node) or state.released_servers.get(node):
         if differing_settings({name: value}, view.settings, view.product, view.version):
             yield f"runs with {name} {view.settings.get(name, 'nothing')}"
+        elif node in state.released_servers and (name, value) == ("appendonly", "yes") and view.load.rewrite:
+            yield "still writes its append-only file"  # for members, the proof waits for that
     elif (watch := state.watches.get(node)) is not None and watch.options.get(name) != value:
         yield f"has {name} {watch.options.get(name, 'nothing')}"

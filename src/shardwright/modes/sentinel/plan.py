@@ -53,7 +53,7 @@ from shardwright.model.servers import settings_on
 from shardwright.modes.sentinel.choose_primary import choose_primary, discarded_writes
 from shardwright.modes.sentinel.fingerprint import basis
 from shardwright.modes.sentinel.forget_lost import forget_phases
-from shardwright.modes.sentinel.leaving import leaving_phases
+from shardwright.modes.sentinel.leaving import leaving_phases, released_persistence_phases
 from shardwright.modes.sentinel.rolling_restart import keeps_its_role, rolling_restart
 from shardwright.modes.sentinel.standalone import promotion_hazards, refuse_watched
 from shardwright.modes.sentinel.state import State, awaits_release, busy, outvoted, serves_alone
@@ -124,6 +124,7 @@ def plan(topology: Topology, state: State) -> Plan:
         *late,
         *leaving,
         waiting_settings_phase(topology, state.servers, {*state.outdated, *state.restarted}),
+        *released_persistence_phases(topology, state),
     )
     hazards = (
         *vanished,

@@ -203,6 +203,7 @@ class State:
         refused: settings that a server refused to change live.
         departed: addresses of servers and Sentinels on leaving hosts that no longer take part.
         released_sentinels: those of these Sentinels that still run.
+        released_servers: the views of those of these servers that answer.
         memory: available memory in bytes on the hosts of the servers.
         differing: replicas whose data differs from their primary's, and how.
         standalone: whether there is a single server. It counts as the primary, though no Sentinel names it.
@@ -226,6 +227,7 @@ class State:
     unmanaged: frozenset[Seat] = frozenset()
     supervised: frozenset[Seat] = frozenset()
     released_sentinels: frozenset[Seat] = frozenset()
+    released_servers: Mapping[Seat, ServerView] = field(default_factory=dict)
     storage_losses: Mapping[Seat, str] = field(default_factory=dict)
     own_settings: Mapping[Seat, Mapping[str, str]] = field(default_factory=dict)
     restarted: frozenset[Seat] = frozenset()

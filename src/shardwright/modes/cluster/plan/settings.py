@@ -15,7 +15,12 @@ from __future__ import annotations
 from collections.abc import Container, Iterable, Mapping
 
 from shardwright.members.settings.leftovers import leftovers, lost_defaults
-from shardwright.members.settings.setting_trials import setting_phases, setting_steps, untried_settings
+from shardwright.members.settings.setting_trials import (
+    persistence_steps,
+    setting_phases,
+    setting_steps,
+    untried_settings,
+)
 from shardwright.model.plan import Configure, Phase, steps_of
 from shardwright.model.seat import Seat
 from shardwright.model.servers import settings_on
@@ -28,8 +33,6 @@ from shardwright.modes.cluster.state import ClusterState
 from shardwright.modes.cluster.topology import Topology
 from shardwright.server.temporary_settings import COPY_AT_ONCE
 
-_PERSISTENCE = ("appendonly", "appendfsync", "save")
-
 
 def settings_phases(
     topology: Topology,
@@ -41,7 +44,7 @@ def settings_phases(
     """Change every setting that differs, and restore the settings that the phases `before` change temporarily.
 
     The `spares` get the settings, too, but try none: they have no data to try them on. Spares outside the cluster get
-    only their persistence, because their configuration and their data files must fit what they run with.
+    only their `persistence_steps`.
     """
     earlier = {step for step in steps_of(before) if isinstance(step, Configure)}
     borrowed = {(step.node, step.setting) for step in earlier if step.temporary}
@@ -65,9 +68,7 @@ def settings_phases(
     outside = _other_running_spares(topology, state, spares)
     persistence: list[Configure] = []
     for seat, view in outside.items():
-        for step in setting_steps(seat, view, _wanted(topology, state, view)):
-            if step.setting in _PERSISTENCE:
-                persistence.append(step)
+        persistence += persistence_steps(seat, view, _wanted(topology, state, view))
     memory = {seat: view.memory_used for seat, view in (views | outside).items()}
     return setting_phases(steps, untried - doubted, {*primaries, *spares}, memory, (*back, *persistence))
 
