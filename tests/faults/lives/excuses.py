@@ -18,6 +18,7 @@ EXCUSES = {
     "no-persistence": Excuse(LOSSES, "without persistence, all keys"),
     "unseen-servers": Excuse(DEPLOYING, "A preview can't check servers that are stopped or unreachable"),
     "used-spare": Excuse("docs/operate/growing.md", "The deploy then does everything else, and ends by asking"),
+    "replicas-stay": Excuse("docs/operate/growing.md", "A plain deploy does not swap running replicas to repair that"),
     "users-stay": Excuse(DEPLOYING, "stay valid until you retire them"),
     "two-passwords": Excuse("docs/operate/users.md", "`CONFIG GET requirepass` may show the old one"),
     "set-by-hand": Excuse("docs/operate/rolling.md", "is not replicated, and a restart undoes it"),

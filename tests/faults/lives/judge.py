@@ -156,8 +156,11 @@ class Judge:
 
     # After a step.
 
-    def check_deployment(self, spec, *, is_after_deploy=True):
-        """The rules for a deployment that a deploy or another verb has just proved."""
+    def check_deployment(self, spec, *, is_after_deploy=True, may_share_zone=False):
+        """The rules for a deployment that a deploy or another verb has just proved. Returns the second deploy's report.
+
+        With `may_share_zone`, the caller must follow the hint of `domain-shared`, and then check again.
+        """
         self.check_data(spec)
         before = self.picture()
         self._check_settings(spec, before.processes)
@@ -166,8 +169,7 @@ class Judge:
         was_single, self._is_single = self._is_single, spec.mode == "standalone"
         if was_single and not self._is_single and any("gets the watcher" in step for step in report["run"]["steps"]):
             self.excuse("watcher-later")
-            self.check_deployment(spec)
-            return
+            return self.check_deployment(spec)
         if report["run"]["changed"]:
             changes = [*(change["change"] for change in report["run"]["host_changes"]), *report["run"]["steps"]]
             only_copies = bool(changes) and all(change.startswith("copy nodes.conf") for change in changes)
@@ -175,8 +177,9 @@ class Judge:
                 raise Fault("second-deploy-changes", "; ".join(changes[:5]))
             self.excuse("node-lists")
         self.check_unchanged(before, "second-deploy-changes", "it says that it has changed nothing")
-        self._note_warnings(spec, report)
+        self._note_warnings(spec, report, may_share_zone=may_share_zone)
         self.check_urls(spec)
+        return report
 
     def check_data(self, spec):
         shards, values, libraries = self._patiently("not-deployed", lambda: self._read_data(spec))
@@ -258,7 +261,7 @@ class Judge:
             return False
         return True
 
-    def _note_warnings(self, spec, report):
+    def _note_warnings(self, spec, report, *, may_share_zone):
         warnings = {one["code"]: one["message"] for one in report["findings"] if one["severity"] == "warning"}
         for text in report["run"]["warnings"]:
             warnings |= dict.fromkeys(re.findall(r"\[([a-z-]+)\]", text) or [text], text)
@@ -267,6 +270,8 @@ class Judge:
                 self.excuse("users-stay")
             elif code == "newer-files-aside" and self._has_lost_a_primary:
                 self.excuse("writes-aside")
+            elif code == "domain-shared" and may_share_zone:
+                self.excuse("replicas-stay")
             elif code not in self.site.warnings or not self.site.warnings[code](spec):
                 self.warnings.setdefault(code, text)
 

@@ -11,7 +11,7 @@ from tests.faults.lives.events import BAD_DISKS, COMMANDS, CUTS, POD_FAULTS, VER
 from tests.faults.lives.judge import Fault, Judge
 from tests.faults.lives.servers import UNREACHED, Servers
 from tests.faults.lives.site import FILE, Call, hosts_of
-from tests.faults.lives.user import DEPLOY, User
+from tests.faults.lives.user import DEPLOY, User, may_leave_shard_in_one_zone
 
 SAVE_LIMIT = 60
 """Seconds for a snapshot or a rewrite of a few hundred keys."""
@@ -42,7 +42,8 @@ def play(life, site):
 class _Player:
     """`commits` are the specs that a revert goes back through. `cuts` holds the links that are still broken.
 
-    `refused` is the spec of a mistake that is still in Git.
+    `refused` is the spec of a mistake that is still in Git. `may_share_zone` says whether a commit since the last
+    check may have left a shard in one zone.
     """
 
     def __init__(self, life, site, cuts):
@@ -52,6 +53,7 @@ class _Player:
         self.judge = Judge(self.servers, self.application)
         self.user = User(self.judge)
         self.commits, self.refused = [life.first_spec], None
+        self.may_share_zone = False
 
     def play(self):
         self._deploy()
@@ -88,7 +90,11 @@ class _Player:
     def _judge(self, *, is_after_deploy=True):
         self.servers.specs[:] = [self.user.spec]
         self.user.is_calm, self.user.has_lost_a_disk = True, False
-        self.judge.check_deployment(self.user.spec, is_after_deploy=is_after_deploy)
+        spec, may_share_zone = self.user.spec, self.may_share_zone
+        self.may_share_zone = False
+        report = self.judge.check_deployment(spec, is_after_deploy=is_after_deploy, may_share_zone=may_share_zone)
+        if may_share_zone and self.user.rebalance_replicas(report):
+            self._judge()
 
     def _commit(self, step):
         self._deploy_commit(step, self.commits[-1].edited(*step.edits))
@@ -108,6 +114,7 @@ class _Player:
             else:
                 self._deploy()
             return
+        self.may_share_zone |= may_leave_shard_in_one_zone(self.commits[-1], spec)
         self.commits.append(self.user.spec)
         if is_done and verb == "apply":
             self._judge_apply()

@@ -16,12 +16,14 @@ ENDS_SERVERS = ("stop", "remove", "reboot", "drill")
 """Verbs whose subject is that servers end or start. Their previews need not list restarts."""
 
 
-def implied_consents(verb, old, new):
-    """The consents that somebody who types this verb for this edit has to expect."""
+def implied_consents(words, old, new):
+    """The consents that somebody who types these words for this edit has to expect."""
 
     def changes(*sections):
         return any(old.section(name) != new.section(name) for name in sections)
 
+    verb = words[0]
+    swaps_only_replicas = "--rebalance-replicas" in words and new.replicas == 1
     is_alone = not (old.replicas and new.replicas)
     is_cache = "none" in (old.persistence, new.persistence)
     logins = ("security", "users", "settings.rename-command", "sentinel.open")
@@ -32,7 +34,7 @@ def implied_consents(verb, old, new):
         "shortens-durability": changes("persistence"),
         "disconnects-clients": changes(*logins, "haproxy", "tls") or new.members < new.servers,
         "closes-used-port": changes("tls", "haproxy", "exporter"),
-        "drops-last-replica": old.replicas > new.replicas == 0,
+        "drops-last-replica": old.replicas > new.replicas == 0 or swaps_only_replicas,
         "moves-most-slots": changes("leaving"),  # after failovers, that host may have most primaries
         "switches-to-valkey": old.engine[0] != new.engine[0],
         "serves-partial-data": verb == "restore",
@@ -47,6 +49,14 @@ def needs_downtime(old, new):
     if old.has_tls == new.has_tls:
         return old.get("tls.port_offset") != new.get("tls.port_offset")
     return not (old if old.has_tls else new).get("tls.plain")
+
+
+def may_leave_shard_in_one_zone(old, new):
+    """Whether the edit gives zones to a cluster with running replicas, or lets one of its hosts leave."""
+    if not (new.sharded and new.get("zones") and old.replicas):
+        return False
+    starts_to_leave = bool(new.get("leaving")) and not old.get("leaving")
+    return not old.get("zones") or starts_to_leave
 
 
 class User:
@@ -86,6 +96,17 @@ class User:
             else:
                 call = self._follow(call, outcome)
         raise failure(call, outcome)
+
+    def rebalance_replicas(self, report):
+        """Type the command in the hint of `domain-shared`. Returns whether the report has that warning."""
+        hints = [finding["hint"] for finding in report["findings"] if finding["code"] == "domain-shared"]
+        if not hints:
+            return False
+        command = re.match(r"shardwright (deploy \S+ --rebalance-replicas)  ", hints[0])
+        if not command:
+            raise Fault("warning[domain-shared]", f"its hint is: {hints[0]}")
+        self.type(Call(tuple(command[1].split()), self.spec))
+        return True
 
     def _preview_and_run(self, call):
         judge, verb, specs = self.judge, call.words[0], self.servers.specs
@@ -135,7 +156,7 @@ class User:
             return self._with_deletion(call, refusal)
         implied = set()
         for old in self.servers.specs:
-            implied |= implied_consents(call.words[0], old, call.spec)
+            implied |= implied_consents(call.words, old, call.spec)
         asked = refusal.consents - {*call.allow}
         if codes != {"hazard-not-allowed"} or not asked or asked - implied:
             raise failure(call, refusal)
