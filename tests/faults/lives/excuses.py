@@ -25,6 +25,7 @@ EXCUSES = {
     "first-hosts": Excuse("docs/operate/users.md", "so it stays the same when you replace hosts"),
     "watcher-later": Excuse("docs/start/sentinel.md", "So the deploy leaves that restart to the next one"),
     "node-lists": Excuse("docs/recover/crash.md", "the next deploy renews that copy, and reports a change"),
+    "even-primaries": Excuse("docs/kubernetes/helm.md", "So it may undo the failover of a restart"),
     "former-sentinel": Excuse("docs/start/sentinel.md", "the files of its stopped Sentinel stay"),
 }
 

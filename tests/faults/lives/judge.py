@@ -114,6 +114,10 @@ class Judge:
         if differences := _differences(before, self.picture()):
             raise Fault(kind, f"{why}: {'; '.join(differences[:5])}")
 
+    def check_only_roles_changed(self, before):
+        if differences := _differences(_without_roles(before), _without_roles(self.picture())):
+            raise Fault("second-deploy-changes", "; ".join(differences[:5]))
+
     def check_run(self, before, preview, run, *, is_calm, all_ran):
         """Compare a run with its preview. `all_ran` says whether the preview could ask all servers of the spec."""
         is_whole = is_calm and all_ran
@@ -485,6 +489,14 @@ def _by_command(rules):
         return command if command in names else rule[1:]
 
     return sorted(rules, key=key)
+
+
+def _without_roles(picture):
+    processes = {}
+    for place, process in picture.processes.items():
+        settings = {name: value for name, value in process.settings.items() if name not in OF_THE_ROLE}
+        processes[place] = process._replace(settings=settings)
+    return Picture(processes, picture.files)
 
 
 def _member_id(picture):

@@ -159,9 +159,24 @@ class _Player:
             if self._is_primary_outside_zone():
                 raise Fault("not-deployed", "the deploy has not moved the primary back to primary_zone")
         elif self.user.is_calm:
+            if call.words[0] == "restart" and spec.sharded and self.site.has("pods"):
+                self._let_reconciler_spread()
             self._judge(is_after_deploy=call.words[0] == "deploy")
         else:
             self._deploy()
+
+    def _let_reconciler_spread(self):
+        """Its next deploy may undo failovers, but must change nothing else."""
+        spec = self.user.spec
+        self.judge.check_data(spec)
+        before, primaries = self.judge.picture(), self._holders("primary")
+        with self.application.working():
+            report = self.judge.succeed(Call(DEPLOY, spec)).report
+        self.judge.check_only_roles_changed(before)
+        if self._holders("primary") != primaries:
+            self.judge.excuse("even-primaries")
+        elif report["run"]["changed"]:
+            raise Fault("second-deploy-changes", "; ".join(report["run"]["steps"]))
 
     def _is_primary_outside_zone(self):
         """Whether `primary_zone` has a replica, but not the primary."""
