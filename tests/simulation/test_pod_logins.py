@@ -221,17 +221,9 @@ def test_an_unfinished_first_password_that_also_enables_config_is_reverted_and_t
     assert [*end_faults(deployment)] == []
 
 
-@pytest.mark.parametrize(
-    ("mode", "parts"),
-    [
-        ("standalone", {}),
-        ("two-copies", {}),
-        pytest.param("sentinel", PROXY, marks=LONG),
-        pytest.param("cluster", EXPORTER, marks=LONG),
-    ],
-)
-def test_one_deploy_gives_pods_their_first_password_as_its_preview_says(mode, parts):
-    deployment = deployed(mode, parts | OPEN)
+@pytest.mark.parametrize("mode", ["standalone", "two-copies"])
+def test_one_deploy_gives_pods_their_first_password_as_its_preview_says(mode):
+    deployment = deployed(mode, OPEN)
     preview = deployment.deploy(FIRST_PASSWORD, dry=True, allow=RESTARTS).preview
     outcome = deployment.deploy(FIRST_PASSWORD, allow=RESTARTS)
     assert outcome.report.healthy

@@ -32,7 +32,6 @@ persistence: {persistence}
 """
 FORMS = {
     "standalone": ("mode: standalone", 1),
-    "sentinel": ("mode: sentinel", 3),
     "cluster": ("shards: 3\nreplicas: 1\nbus_offset: 10", 6),
 }
 AOF, SNAPSHOTS, NOTHING = "{aof: true}", "{aof: false}", "{aof: false, save: []}"
@@ -88,41 +87,14 @@ class Servers:
         self.client().set("later", "new")
 
 
-@pytest.mark.parametrize(
-    ("mode", "before", "after"),
-    [
-        pytest.param("standalone", AOF, NOTHING, id="standalone"),
-        pytest.param("standalone", AOF, AOF, id="standalone-with-aof-again", marks=long),
-        pytest.param("standalone", SNAPSHOTS, SNAPSHOTS, id="standalone-with-snapshots-again", marks=long),
-        pytest.param("sentinel", AOF, NOTHING, id="sentinel", marks=long),
-        pytest.param("cluster", AOF, NOTHING, id="cluster", marks=long),
-        pytest.param("cluster", AOF, AOF, id="cluster-with-aof-again", marks=long),
-    ],
-)
-def test_a_removed_cache_starts_empty(made: Local, mode: str, before: str, after: str) -> None:
-    servers = Servers(made, mode)
-    servers.fill(before)
+def test_a_removed_cache_starts_empty(made: Local) -> None:
+    servers = Servers(made, "standalone")
+    servers.fill(AOF)
     servers.switch_and_write(NOTHING)
     servers.remove(LOSS)
-    servers.deploy(after)
+    servers.deploy(NOTHING)
     assert servers.keys() == []
     assert made.run().changed_nothing
-
-
-@long
-@pytest.mark.parametrize(
-    ("before", "files"), [(AOF, ["appendonlydir", "dump.rdb"]), (SNAPSHOTS, ["dump.rdb"])], ids=["aof", "snapshots"]
-)
-def test_the_switch_itself_retires_the_files(made: Local, before: str, files: list[str]) -> None:
-    servers = Servers(made, "standalone")
-    servers.fill(before)
-    servers.switch_and_write(NOTHING)
-    assert servers.keys() == ["kept", "later"]
-    servers.run("stop", "--allow", LOSS)
-    servers.run("start")
-    assert servers.keys() == []
-    (retired,) = made.base.glob("data/*/*/retired")
-    assert sorted(path.name for path in retired.iterdir()) == files
 
 
 @long

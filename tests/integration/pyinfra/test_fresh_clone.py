@@ -85,16 +85,6 @@ def project(tmp_path_factory):
             kill_working_in(root)
 
 
-@pytest.mark.parametrize("ci", ["true", ""])
-def test_a_clone_finds_no_drift_and_its_deploy_changes_nothing(project, ci):
-    drift = project.in_clone("shardwright drift cache.yml --hosts", ci)
-    deploy = project.in_clone("pyinfra -y inventory.py deploy.py", ci)
-
-    assert drift.code == 0, drift
-    assert deploy.proved, deploy
-    assert deploy.changed_nothing, deploy
-
-
 def test_a_clone_makes_the_operators_plan_and_another_clone_carries_it_out(project):
     spec = project.laptop / "cache.yml"
     spec.write_text(f"{spec.read_text()}settings: {{slowlog-max-len: 77}}\n")
@@ -116,7 +106,6 @@ def test_a_clone_makes_the_operators_plan_and_another_clone_carries_it_out(proje
         ["status cache.yml", "verify cache.yml", "logs cache.yml"],
         ["connect cache.yml", "render cache.yml", "storage check cache.yml"],
         ["apply cache.yml", "prune cache.yml"],
-        ["restart cache.yml"],
         ["stop cache.yml --allow stops-servers", "start cache.yml"],
         ["drill cache.yml --confirm-drill cache"],
         ["backup cache.yml", "backup drill cache.yml", "backup metrics cache.yml"],

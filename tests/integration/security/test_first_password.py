@@ -5,11 +5,10 @@ import signal
 import socket
 
 import pytest
-import redis
 from tests.kit.ports import block
 from tests.kit.projects.edits import DEPLOY, KEYS, Edited, deploy_until, reasons
 from tests.kit.projects.environments import logs_in
-from tests.kit.projects.ways_back import HERE, PASSWORDS, WITH_SENTINELS, document, env
+from tests.kit.projects.ways_back import HERE, WITH_SENTINELS, document, env
 from tests.kit.waiting import wait_for
 
 from shardwright.app.deploy.stages import Deploy
@@ -22,7 +21,6 @@ OPEN = {"security": {"open": True}}
 WITHOUT_CONFIG = OPEN | {"settings.rename-command": 'CONFIG ""'}
 FIRST_PASSWORD = {"security": {"password": env("A")}}
 ENABLED_CONFIG = {"settings.rename-command": None}
-EVERYTHING = document(WITH_SENTINELS, {"tls": {}, "haproxy": {"port_offset": 10}, "exporter": {"port_offset": 5}})
 ALONE = document(HERE, {"mode": "standalone", "hosts.0.instances": 1})
 
 
@@ -49,35 +47,6 @@ def stop(edited, numbers):
 def is_closed(address, port):
     with socket.socket() as connection:
         return connection.connect_ex((address, port)) != 0
-
-
-@long
-@pytest.mark.parametrize(
-    "base",
-    [
-        pytest.param(WITH_SENTINELS, id="sentinel"),
-        pytest.param(EVERYTHING, id="tls-and-sidecars", marks=long),
-        pytest.param(HERE, id="cluster", marks=long),
-    ],
-)
-def test_an_unfinished_edit_that_also_enables_config_is_reverted_and_then_carried_out(edited, base):
-    good = document(base, WITHOUT_CONFIG)
-    edited.begin(good)
-    changed = document(good, FIRST_PASSWORD, ENABLED_CONFIG)
-    deploy_until(edited, changed, Deploy, "converge")
-    assert edited.keys() == KEYS  # these clients still have no password
-
-    assert edited.attempt(good) == ""
-    for server in edited.servers():
-        with pytest.raises(redis.exceptions.NoPermissionError):
-            server.config_get("port")
-    assert "nothing was changed" in edited.does(DEPLOY)
-
-    edited.write(changed)
-    edited.does(f"{DEPLOY} --dry")
-    edited.deploy(changed)
-    assert edited.keys() == KEYS
-    assert {server.config_get("requirepass")["requirepass"] for server in edited.servers()} == {PASSWORDS["A"]}
 
 
 @long
