@@ -70,7 +70,12 @@ class Series:
 def main():
     options = parse()
     lives = {f"{number}-{path.stem}": Life.read(path) for number, path in enumerate(options.files, 1)}
-    site = site_named(options.on or next((life.site for life in lives.values()), "memory"))
+    names = {options.on} if options.on else {life.site for life in lives.values()} or {"memory"}
+    if len(names) > 1:
+        sys.exit(
+            f"these lives are for {' and '.join(sorted(names))}, but a run has one site: play them apart, or add --on"
+        )
+    site = site_named(names.pop())
     for seed in range(options.seed, options.seed + options.lives) if not lives else ():
         lives[f"seed-{seed}"] = draw(seed, site, options.steps)
     if options.print:
