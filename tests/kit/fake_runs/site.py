@@ -100,8 +100,11 @@ class FakeSite(HostsInTurn):
         return {}
 
     def rewriting(self) -> tuple[Seat, ...]:
+        return () if self.hosts.files == self.wanted else self._running_servers()
+
+    def _running_servers(self) -> tuple[Seat, ...]:
         servers = (*self.environment.servers.nodes, *self.environment.servers.spares)
-        return () if self.hosts.files == self.wanted else tuple(seat for seat in self.started() if seat in servers)
+        return tuple(seat for seat in self.started() if seat in servers)
 
     def catch_up(self) -> None:
         pass
@@ -119,10 +122,12 @@ class FakeSite(HostsInTurn):
         running, new = self.started(), self.new_processes()
         installed = [seat for seat in self.wanted if seat.name not in new]
         all_run = all(seat in running or self._has_left(self.hosts.processes[seat]) for seat in installed)
-        return self if running and all_run and (new or self.rewriting()) else None
+        has_changes = bool(new or self.rewriting() or self.awaiting_engine())
+        return self if running and all_run and has_changes else None
 
     def awaiting_engine(self) -> Collection[Seat]:
-        return [seat for seat in self.rewriting() if self.hosts.programs[seat.host] != self._program]
+        """Two engines may have the same configuration, so `rewriting` does not tell."""
+        return [seat for seat in self._running_servers() if self.hosts.programs[seat.host] != self._program]
 
     def new_processes(self) -> Collection[str]:
         new = [seat for seat in self.wanted if seat not in self.hosts.started_with]
