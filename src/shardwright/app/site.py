@@ -71,7 +71,7 @@ class Site(Protocol):
         """
 
     def awaiting_engine(self) -> Collection[Seat]:
-        """The running servers whose program `prepare` replaces on their host, or in their StatefulSet."""
+        """The running servers whose program `prepare` replaces on their host, in their guard, or in their StatefulSet."""
 
     def new_processes(self) -> Collection[str]:
         """The names of the seats on which `prepare` starts a process for the first time."""

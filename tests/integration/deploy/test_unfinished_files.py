@@ -12,6 +12,7 @@ from pathlib import Path
 import pytest
 import redis
 from tests.faults.engines import rebuilt_bundle
+from tests.kit.engines.releases import release_or_skip
 from tests.kit.ports import block
 from tests.kit.projects.edits import DEPLOY, KEYS, Edited, deploy_until, reasons
 from tests.kit.projects.environments import SHARDWRIGHT
@@ -509,3 +510,17 @@ def test_no_engine_is_installed_before_the_consents_although_a_member_is_stopped
     service(edited, "stop", edited.first_port + 2)
     edited.deploy(upgraded, f"{DEPLOY} --allow {hazard}")
     assert edited.keys() == KEYS
+
+
+@pytest.mark.long
+def test_no_guard_gets_an_installed_engine_before_the_consents_although_a_member_is_stopped(edited):
+    def with_engine(series):
+        engine = {"product": "valkey", "version": series, "program": str(release_or_skip("valkey", series))}
+        return document(THREE_SHARDS, {"engine": engine})
+
+    edited.begin(with_engine("8.1"))
+    service(edited, "stop", edited.first_port + 2)
+    edited.runs = False
+    refusal = edited.attempt(with_engine("9.1"))
+    assert "restarts-without-replica" in reasons(refusal)
+    assert "shardwright start ." in refusal

@@ -70,6 +70,7 @@ from shardwright.platforms.hosts.changes.plan import (
     Stage,
     awaits_program,
     binary_changed,
+    switches_program,
     with_coming_program,
 )
 from shardwright.platforms.hosts.changes.removal import (
@@ -509,10 +510,11 @@ class HostSite(RunHosts, FiltersBus, KeepsDisks, KeepsLook, OffersRoll, StartsSe
         for host in self._reached().included:
             blueprint, state = host.blueprint_and_state
             later = with_coming_program(blueprint, state)
-            if later.server == state.server:
-                continue
+            is_installed = later.server == state.server
             for server in blueprint.servers:
-                if is_running(server, state, blueprint.manager) and binary_changed(server, blueprint, later):
+                if not is_running(server, state, blueprint.manager) or not binary_changed(server, blueprint, later):
+                    continue
+                if not is_installed or switches_program(server, blueprint, state):
                     seats.append(server.seat)
         return seats
 

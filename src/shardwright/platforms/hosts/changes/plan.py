@@ -469,6 +469,16 @@ def binary_changed(instance: Instance, blueprint: Blueprint, state: HostState) -
     return process.binary.endswith(" (deleted)") or (bool(state.server) and process.binary != state.server)
 
 
+def switches_program(instance: Instance, blueprint: Blueprint, state: HostState) -> bool:
+    """Whether a deploy rewrites the guard, which then starts a program at another path than the running server's."""
+    process = state.process(server_process(instance, state, blueprint.manager))
+    if process is None or process.binary.removesuffix(" (deleted)") == state.server:
+        return False
+    guard = state.path(blueprint.guard)
+    wanted = next((file.content for file in blueprint.files if file.path == blueprint.guard), "")
+    return guard.kind == "file" and guard.sha256 != sha256_of(wanted)
+
+
 def awaits_program(blueprint: Blueprint, state: HostState) -> tuple[str, ...]:
     """Names of running servers that a deploy restarts because their program is new, or is about to be installed."""
     new = any(isinstance(change.action, InstallBundle | InstallPackages) for change in engine_changes(blueprint, state))
