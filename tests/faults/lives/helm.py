@@ -46,6 +46,11 @@ class UnderHelm(PodSite, RealSite):
     images: ClassVar[dict[str, str]]
 
     @classmethod
+    def takes(cls, edit, spec):
+        """Each copy needs a node of its own, and the lab has three."""
+        return super().takes(edit, spec) and (edit.get("replicas") or 0) <= 2
+
+    @classmethod
     def faults_of(cls, spec):
         return ["crash", "freeze", "outage", "reinstall", "evict", "delete-objects"]
 
