@@ -199,6 +199,22 @@ def test_a_primary_gets_its_replicas_before_the_setting_that_needs_them(min_repl
 
 
 @pytest.mark.parametrize(
+    ("leader", "min_replicas", "hazards"),
+    [
+        (watch(A, doubts=("failover_in_progress",)), 1, []),
+        (watch(A, doubts=("failover_in_progress",)), 3, ["refuses-writes"]),
+        (watch(B), 1, []),
+        (watch(A), 1, ["refuses-writes"]),
+    ],
+)
+def test_a_primary_lacks_no_replicas_just_because_a_failover_has_moved_them(leader, min_replicas, hazards) -> None:
+    topology = replace(wanted(), settings=(("min-replicas-to-write", str(min_replicas)),))
+    former = server(A, load=ServerLoad(replicas=0), settings={"min-replicas-to-write": "0"})
+    state = but(formed(), servers={A: former}, sentinels={SENTINELS[-1]: watching(leader)})
+    assert [hazard.code for hazard in changed_setting_hazards(topology, state)] == hazards
+
+
+@pytest.mark.parametrize(
     ("zones", "quorum", "most", "sizes"),
     [
         ("aaa", 2, 9, [1, 1, 1]),

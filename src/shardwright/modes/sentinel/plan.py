@@ -152,11 +152,13 @@ def _without_stranded_holds(topology: Topology, state: State) -> State:
 def changed_setting_hazards(topology: Topology, state: State) -> tuple[Hazard, ...]:
     """The hazards of changed settings. A primary gets its first replicas before its settings."""
     views = state.staying
-    for seat, view in views.items() if not state.watches or serves_alone(topology, state) else ():
+    named = {watch.primary for watch in state.watches.values()}
+    # In a failover, the replicas move before all Sentinels name the new primary. It ends before any setting changes.
+    fails_over = len(named) > 1 or any("failover_in_progress" in watch.doubts for watch in state.watches.values())
+    for seat, view in views.items() if not named or fails_over or serves_alone(topology, state) else ():
         if view.load.replicas is not None:
             views[seat] = replace(view, load=replace(view.load, replicas=len(topology.nodes) - 1))
     # A former primary becomes a replica before it gets its settings, so it needs no replicas.
-    named = {watch.primary for watch in state.watches.values()}
     for seat, view in views.items() if named else ():
         if view.at not in named and seat != topology.asked_primary:
             views[seat] = replace(view, load=replace(view.load, replicas=None))
