@@ -20,6 +20,7 @@ EXCUSES = {
     "used-spare": Excuse("docs/operate/growing.md", "The deploy then does everything else, and ends by asking"),
     "replicas-stay": Excuse("docs/operate/growing.md", "A plain deploy does not swap running replicas to repair that"),
     "users-stay": Excuse(DEPLOYING, "stay valid until you retire them"),
+    "replaced-password": Excuse("docs/kubernetes/helm.md", "refuse the old one a day later"),
     "two-passwords": Excuse("docs/operate/users.md", "`CONFIG GET requirepass` may show the old one"),
     "set-by-hand": Excuse("docs/operate/rolling.md", "is not replicated, and a restart undoes it"),
     "first-hosts": Excuse("docs/operate/users.md", "so it stays the same when you replace hosts"),

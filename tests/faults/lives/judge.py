@@ -66,6 +66,7 @@ class Judge:
         self.set_by_hand, self._logins, self._has_lost_a_primary = {}, set(), False
         self._first_servers = self.site.servers(servers.specs[0])
         self._is_single = False
+        self._unretired = set()
 
     def excuse(self, name):
         assert name in EXCUSES, name
@@ -86,6 +87,9 @@ class Judge:
             raise Fault("hangs", f"{' '.join(call.words)}: {error}") from None
         if "Traceback (most recent call last)" in outcome.stdout + outcome.stderr:
             raise Fault("traceback", outcome.stderr[-500:])
+        self._unretired |= _hashes_in(call.spec, "password")
+        if call.words[0] == "deploy" and outcome.exit == 0:
+            self._unretired -= _hashes_in(call.spec, "retired")
         return outcome
 
     def succeed(self, call):
@@ -324,6 +328,8 @@ class Judge:
         if old_id and fresh_id and old_id != fresh_id and self.site.servers(spec) != self._first_servers:
             old = _with_member_id(old, old_id, fresh_id)
             self.excuse("first-hosts")
+        if self.site.has("secrets"):
+            self._forget_replaced_passwords(spec, old.files, fresh.files)
         pictures = []
         for picture in (old, fresh):
             processes = {place: _without_chance(picture.processes[place], self.site.by_chance) for place in members}
@@ -356,10 +362,25 @@ class Judge:
         if differences := _differences(*pictures):
             raise Fault("differs-from-fresh", f"the life has -, a fresh deploy +: {'; '.join(differences[:5])}")
 
+    def _forget_replaced_passwords(self, spec, files, fresh_files):
+        """The reconciler keeps a replaced password in the `user` lines for a day, unless a commit retires it."""
+        replaced = self._unretired - _hashes_in(spec, "password", "previous", "retired")
+        for name in files.keys() & fresh_files.keys():
+            lines = []
+            for line in files[name].split("\n"):
+                words = line.split(" ")
+                if words[0] != "user" or replaced.isdisjoint(words):
+                    lines.append(line)
+                    continue
+                self.excuse("replaced-password")
+                # With one password, `requirepass` may be enough for `default`.
+                if words[1] != "default" or "\nuser default " in fresh_files[name]:
+                    lines.append(" ".join(word for word in words if word not in replaced))
+            files[name] = "\n".join(lines)
+
     def _forget_former_logins(self, spec, users, fresh_users):
         """Users and passwords that a commit has only taken out of the file."""
-        retired = [spec.password(path) for path in spec.fields if path.endswith(".retired")]
-        must_go = {f"#{sha256(password.encode()).hexdigest()}" for password in retired}
+        must_go = _hashes_in(spec, "retired")
         for name, rules in [*users.items()]:
             if name not in fresh_users:
                 if name in self._logins or "off" in rules:
@@ -384,6 +405,12 @@ def failure(call, outcome):
 def _logins_of(spec):
     """The names of its users and secrets."""
     return {*spec.users, *spec.secrets}
+
+
+def _hashes_in(spec, *fields):
+    """The passwords in these fields of all users, as rules of an ACL."""
+    passwords = [spec.password(path) for path in spec.fields if path.rpartition(".")[2] in fields]
+    return {f"#{sha256(password.encode()).hexdigest()}" for password in passwords}
 
 
 def _names_restart(preview, name):

@@ -24,6 +24,7 @@ TRAITS = {
     "sidecars": "exporters and haproxy",
     "hosts": "several hosts, which may leave or be in zones",
     "pods": "the section `kubernetes`, and a reconciler that repairs while a refused commit stays",
+    "secrets": "passwords in Secrets, whose changes the reconciler takes through a rotation",
     "reboots": "the verb `reboot`",
     "apply": "commits that `apply` carries out",
     "kills": "runs that are killed after an effect",
