@@ -3,6 +3,13 @@
 
 is_replica() { grep -qsiE '^(replicaof|slaveof) ' "$data/started.conf"; }
 
+# Prints the settings with which a deploy has released this server from a leaving host; nothing if it has not. They keep clients
+# from writing and Sentinels from finding it, so a start keeps them.
+release_lines() {
+    [ -n "$leaving" ] && ! is_replica && grep -qsE '^replica-announce-ip "?\.leaving"?$' "$data/started.conf" || return 0
+    grep -E '^(replica-announce-ip|replica-priority|min-replicas-to-write|min-replicas-max-lag) ' "$data/started.conf"
+}
+
 is_member() { :; } # a new server starts as a replica of nobody
 
 imports() { false; } # there are no slots
@@ -20,6 +27,8 @@ ask_shard() { # PORT
         [ -n "$empty" ] || keep_unless_covered "$1"
     elif [ ! -f "$data/started.conf" ]; then
         ask_as_new "$1"
+    elif [ -n "$(release_lines)" ]; then
+        tell "this server has left the deployment: it starts without a primary, and refuses writes"
     else
         settle_role "$1" "$(read_own_copy "$(fact test -f "$running")")"
         [ -z "$doubt" ] || keep_aside "another server may have replaced this primary"

@@ -90,7 +90,9 @@ become() { # PORT
     [ "$mode" != cluster ] || watch_nodes "$data" "$token"
     rm -f "$allowed" "$stopped" "$waiting" "$data/.shardwright-sealed"
     write_started
+    kept_release=$([ -z "$leaving" ] || release_lines)
     [ -z "$keeps" ] || copy_configuration "$keeps"
+    [ -z "$kept_release" ] || printf '%s\n' "$kept_release" >>"$conf" || unusable "$conf can't be written"
     [ -z "$hold_user" ] || printf '%s\n' "$hold_user" >>"$conf" || unusable "$conf can't be written"
     # shellcheck disable=SC2086  # words without blanks
     set -- "$server" "$conf" $hold

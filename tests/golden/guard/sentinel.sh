@@ -14,6 +14,7 @@ primary_name=cache
 sentinel_secret=/etc/shardwright-secret/sentinel.conf # in a pod
 primary_zone='' # its servers
 keeps='replicaof slaveof' # the directives that the server writes itself
+leaving='' # whether this host leaves a deployment with Sentinels
 tls_offset=0
 bus_offset=10000
 dns_certificates=''

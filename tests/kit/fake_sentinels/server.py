@@ -15,10 +15,11 @@ from shardwright.model.wire import ReplyError
 
 
 class Server(Process, DataFiles):
-    """These outlast the process: its data files, and the primary that CONFIG REWRITE has saved."""
+    """These outlast the process: its data files, and the primary and settings that CONFIG REWRITE has saved."""
 
     PERIOD = 1.0
     saved_primary: Address | None = None
+    saved_settings: Mapping[str, str] | None = None
 
     def load(self, text: str) -> None:
         self.settings = dict(settings.settings_in(text, self.product, self.version))
@@ -40,7 +41,7 @@ class Server(Process, DataFiles):
         self.kill()
 
     def forget_everything(self) -> None:
-        self.snapshot = self.aof = self.saved_primary = None
+        self.snapshot = self.aof = self.saved_primary = self.saved_settings = None
 
     @property
     def is_paused(self) -> bool:
@@ -179,7 +180,7 @@ class Server(Process, DataFiles):
         return "OK"
 
     def do_config_rewrite(self, _client: Connection) -> object:
-        self.saved_primary = self.replication.primary
+        self.saved_primary, self.saved_settings = self.replication.primary, dict(self.settings)
         return "OK"
 
     def do_bgsave(self, _client: Connection, *_schedule: str) -> object:

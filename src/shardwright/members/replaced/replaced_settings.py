@@ -23,6 +23,7 @@ from shardwright.server.replica_buffers import OUTPUT_LIMITS
 from shardwright.server.running_settings import table_of
 
 _PERSISTENCE = ("appendonly", "appendfsync", "save")
+_RELEASE = ("replica-priority", "min-replicas-to-write", "min-replicas-max-lag")
 
 
 @dataclass(frozen=True, slots=True)
@@ -57,6 +58,8 @@ def _set_by_hand(topology: Servers, seat: Seat, servers: Mapping[Seat, LiveServe
     ignored = temporary_names(server.settings)
     if "maxmemory" in dict(topology.settings) and "maxmemory" not in settings:
         ignored.add("maxmemory")  # it is a share, and the host's memory is unknown
+    if seat.leaving and server.settings.get("replica-priority") == "0":
+        ignored.update(_RELEASE)  # a run has set them, to release this server
     for name, value in sorted(server.settings.items()):
         directive = table.get(name)
         if directive is None or directive.name != name or name in ignored or not _is_open_to_users(directive, server):

@@ -19,6 +19,7 @@ DELAY, PRIORITY = "repl-diskless-sync-delay", "replica-priority"
 EMPTY = {DELAY: ENDLESS, "repl-diskless-sync-max-replicas": "0", PRIORITY: "0", "replica-serve-stale-data": "no"}
 HIDDEN = {**EMPTY, "replica-announced": "no"}
 UNSYNCED = {DELAY: "700000000", PRIORITY: "0"}
+RELEASE = ("replica-announce-ip", PRIORITY, "min-replicas-to-write", "min-replicas-max-lag")
 
 
 class Guard:
@@ -30,9 +31,12 @@ class Guard:
     def try_start(self, program: tuple[str, str]) -> bool:
         """Returns False if the server has to wait."""
         server = self._server
-        if self._sentinels and not server.saved_primary and not self._settle_role():
+        release = self._release_settings()
+        if self._sentinels and not server.saved_primary and not release and not self._settle_role():
             return False
         server.start(with_newer_file(self._text, server), *program)
+        server.settings |= release
+        server.saved_settings = release
         if server.saved_primary:
             another_serves = any(one.replication.up for one in self._peers() if one.running)
             self._hold = UNSYNCED if server.keys else HIDDEN if another_serves else EMPTY
@@ -40,6 +44,16 @@ class Guard:
             server.settings |= self._hold
             self._release()
         return True
+
+    def _release_settings(self) -> dict[str, str]:
+        """The guard's `release_lines`."""
+        server = self._server
+        saved = server.saved_settings or {}
+        if server.saved_primary or saved.get("replica-announce-ip") != ".leaving":
+            return {}
+        files = [text for (host, _), text in server.network.files.items() if host == server.seat.host]
+        is_leaving = any("\nleaving=yes " in text for text in files)
+        return {name: saved[name] for name in RELEASE} if is_leaving else {}
 
     def _peers(self) -> list[Server]:
         processes = self._server.network.processes.values()

@@ -70,6 +70,7 @@ def scripts(site: HostValues, running: Sequence[Running]) -> tuple[File, ...]:
         "keeps": next((" ".join(one.process.keeps) for one in running if one.process.name == SERVER), ""),
         "sentinels": " ".join(site.sentinels) if watchers else "",
         "servers": " ".join(site.servers) if watchers else "",
+        "leaving": site.host.leaving and bool(watchers),
         "preferred": " ".join(_in_primary_zone(site)),
         "standalone": site.needs.alone,
         "primary_name": watchers.primary_name if watchers else "",
