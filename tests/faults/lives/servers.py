@@ -94,13 +94,15 @@ class Servers:
                     slots[place] = _own_slots(server.call("CLUSTER", "NODES"))
                 replication[place] = server.info("replication")
         shards = []
+        first = 1 if self.specs[0].get("leaving") else 0
+        staying = self.places[first : first + self.specs[0].members]
         for place, info in replication.items():
             if info["role"] != "master":
                 continue
             replicas = [other for other, link in replication.items() if _follows(link, info)]
             if self.specs[0].sharded and slots[place]:
                 shards.append(Shard(place, replicas, slots[place]))
-            elif not self.specs[0].sharded and (replicas or place in self.places[: self.specs[0].members]):
+            elif not self.specs[0].sharded and (replicas or place in staying):
                 shards.append(Shard(place, replicas, set(range(16384))))
         return shards
 

@@ -199,7 +199,8 @@ class Site(ABC):
     # What real sites share.
 
     def sentinels(self, spec):
-        beside = self.servers(spec)[:3] if spec.mode == "sentinel" else ()
+        first = 1 if spec.get("leaving") else 0
+        beside = self.servers(spec)[first : first + 3] if spec.mode == "sentinel" else ()
         return [Place(f"{name}/sentinel", host, port + SENTINEL_OFFSET) for name, host, port in beside]
 
     def known_as(self, host):
@@ -302,7 +303,8 @@ def hosts_of(spec, address_of):
         host["ports"].append(spec.port + len(host["ports"]))
         if spec.get("zones"):
             host["zone"] = "abc"[(number - 1) % 3]
-        is_surplus = not spec.sharded and index >= spec.members
+        staying_before = index - 1 if spec.get("leaving") else index
+        is_surplus = not spec.sharded and staying_before >= spec.members
         if is_surplus or (number == 1 and spec.get("leaving")):
             host["leaving"] = True
     return [*hosts.values()]

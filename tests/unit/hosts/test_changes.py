@@ -11,6 +11,7 @@ from tests.unit.hosts.conftest import hash_at_start
 from shardwright.platforms.hosts.blueprint.model import Blueprint, File, Mount
 from shardwright.platforms.hosts.changes.actions import InstallPackages, StartInstances
 from shardwright.platforms.hosts.changes.plan import Stage, changes
+from shardwright.platforms.hosts.changes.power import needs_start
 from shardwright.platforms.hosts.state.model import DataState, HostState, KernelState, PathState
 from shardwright.platforms.hosts.state.running_instances import has_left
 from shardwright.server.appendonly import with_appendonly
@@ -128,6 +129,15 @@ def test_a_leaving_sentinel_has_left_once_its_file_names_no_primary(blueprint, r
     (server,) = blueprint.instances
     sentinel = replace(server, process="sentinel", seat=replace(server.seat, leaving=leaving))
     assert has_left(sentinel, replace(running, saved_primaries=saved)) is expected
+
+
+def test_a_leaving_host_starts_its_proxy_but_not_its_released_sentinel(blueprint, bare):
+    (server,) = blueprint.instances
+    sentinel = replace(server, process="sentinel", seat=replace(server.seat, leaving=True))
+    proxy = replace(sentinel, process="haproxy")
+    blueprint = replace(blueprint, instances=(server, sentinel), sidecars=(proxy,))
+    assert needs_start(proxy, blueprint, bare)
+    assert not needs_start(sentinel, blueprint, bare)
 
 
 def test_a_running_server_that_a_boot_would_lose_is_enabled(blueprint: Blueprint, running: HostState) -> None:

@@ -21,7 +21,7 @@ from shardwright.platforms.hosts.changes.removal import stop_change
 from shardwright.platforms.hosts.control.host_access import HostInspection, unreadable
 from shardwright.platforms.hosts.script_errors import subject
 from shardwright.platforms.hosts.state.deployed_guard import has_current_guard
-from shardwright.platforms.hosts.state.running_instances import has_left, is_running
+from shardwright.platforms.hosts.state.running_instances import has_left
 from shardwright.platforms.hosts.state.stale_sentinels import saved_roles, stale_sentinels
 from shardwright.platforms.hosts.state.unnamed_servers import unnamed_warning
 from shardwright.platforms.hosts.state.unseen_parts import unseen_error
@@ -95,7 +95,9 @@ class HostPower:
             _require_deployed(host)
         if error := stale_sentinels(saved_roles(*host.blueprint_and_state) for host in hosts):
             raise error
-        stopped = [one.spoken_to for host in hosts for one in _processes(host) if _needs_start(one, host)]
+        stopped: list[Seat] = []
+        for host in hosts:
+            stopped += [one.spoken_to for one in _processes(host) if power.needs_start(one, *host.blueprint_and_state)]
         endings = {seat: end for seat, end in self._endings().items() if seat in stopped}
         if self.site.session.environment.spec.persistence.uses_disk:
             empty = [seat for seat, end in endings.items() if end.empty]
@@ -130,7 +132,7 @@ class HostPower:
             for one in _processes(host):
                 is_installed = one in blueprint.sidecars or one.endpoint.port in state.adopted
                 is_wanted = one not in blueprint.servers or one.seat in seats
-                if is_installed and is_wanted and _needs_start(one, host):
+                if is_installed and is_wanted and power.needs_start(one, blueprint, state):
                     chosen.append(one)
             empty = [one.seat for one in blueprint.servers if one in chosen and not state.data_of(one.name).held]
             _require_current_guard(host, empty)
@@ -173,11 +175,6 @@ def _enable_changes(host: HostInspection) -> Sequence[Change]:
     return tuple(power.enable_changes(*host.blueprint_and_state))
 
 
-def _needs_start(instance: Instance, host: HostInspection) -> bool:
-    blueprint, state = host.blueprint_and_state
-    return not is_running(instance, state, blueprint.manager) and not has_left(instance, state)
-
-
 def _is_ending(instance: Instance, host: HostInspection) -> bool:
     return host.blueprint_and_state[1].unit(instance.service).active == "deactivating"
 
@@ -197,7 +194,9 @@ def _require_current_guard(host: HostInspection, empty: Collection[Seat]) -> Non
 
 
 def _require_deployed(host: HostInspection) -> None:
+    """A leaving host has a Sentinel in its blueprint even if it never ran one. No deploy sets that one up."""
     blueprint, state = host.blueprint_and_state
-    if missing := [one.name for one in blueprint.instances if one.endpoint.port not in state.adopted]:
+    needed = [one for one in blueprint.instances if not has_left(one, state)]
+    if missing := [one.name for one in needed if one.endpoint.port not in state.adopted]:
         text = about(subject(host.spec), f"no deploy has set up {listed(missing)}")
         raise PlanError("changes-pending", text, hint=f"shardwright deploy {ENVIRONMENT}  sets up and starts them")

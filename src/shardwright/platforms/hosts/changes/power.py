@@ -13,7 +13,7 @@ from shardwright.platforms.hosts.changes.actions import EnableInstances, StartIn
 from shardwright.platforms.hosts.changes.plan import Change, Stage
 from shardwright.platforms.hosts.state.host_questions import script_text
 from shardwright.platforms.hosts.state.model import HostState
-from shardwright.platforms.hosts.state.running_instances import is_running
+from shardwright.platforms.hosts.state.running_instances import has_left, is_running
 from shardwright.rendering import render
 from shardwright.spec.model import ServiceManager
 
@@ -24,6 +24,13 @@ def is_busy(instance: Instance, blueprint: Blueprint, state: HostState) -> bool:
     """Whether a process runs, is about to start, or is still saving its data."""
     managed = blueprint.manager is ServiceManager.SYSTEMD and state.unit(instance.service).active not in _ENDED
     return managed or is_running(instance, state, blueprint.manager)
+
+
+def needs_start(instance: Instance, blueprint: Blueprint, state: HostState) -> bool:
+    """Whether a process should run, but does not. Sidecars run on a leaving host until that is removed."""
+    if is_running(instance, state, blueprint.manager):
+        return False
+    return instance in blueprint.sidecars or not has_left(instance, state)
 
 
 def dormant(blueprint: Blueprint, state: HostState) -> list[Instance]:
