@@ -322,3 +322,17 @@ def test_a_removal_deletes_only_our_secret():
     deployment.deploy()
     deployment.run(Command.REMOVE, allow=("stops-servers",))
     assert {*deployment.api.objects["Secret"]} == {"cache"}
+
+
+@pytest.mark.parametrize("added", [{}, FOREIGN["data"]], ids=["only ours", "with a key of others"])
+def test_a_secret_goes_once_no_pod_mounts_it_unless_others_have_keys_in_it(added):
+    deployment = deployed("standalone", OPEN | {"settings": {"rename-command": ['CONFIG ""']}})
+    secrets = deployment.api.objects["Secret"]
+    secrets["cache"]["data"].update(added)
+    enabled = {"settings": {"rename-command": None}}
+    deployment.deploy(enabled, restart=False)
+    assert "cache" in secrets
+
+    assert deployment.deploy(enabled, allow=RESTARTS).report.healthy
+    assert ("cache" in secrets) == bool(added)
+    assert_settled(deployment, enabled)

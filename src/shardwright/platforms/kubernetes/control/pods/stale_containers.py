@@ -57,19 +57,6 @@ def stopped_sidecars(pods: Iterable[PodState]) -> Iterator[Finding]:
             yield Finding("sidecar-stopped", Severity.WARNING, pod.name, about(pod.name, str(one)), hint)
 
 
-def delete_unused_scripts(api: Api, spec: ClusterSpec) -> Iterator[str]:
-    """Delete the Secret of sidecars once neither `cluster.yml` nor a pod has any. Gives the change as text."""
-    name = sidecar_secret(spec.name)
-    if spec.exporter or spec.haproxy:
-        return
-    if name not in {one["metadata"]["name"] for one in read_objects(api, "Secret", spec.name)}:
-        return
-    pods = read_objects(api, "Pod", spec.name)
-    volumes = {volume["name"] for pod in pods for volume in pod["spec"].get("volumes", ())}
-    if "sidecars" not in volumes and api.delete("Secret", name):
-        yield f"delete Secret {name}"
-
-
 def _changes(api: Api, spec: ClusterSpec, needs: Needs) -> Iterator[tuple[str, Reason | NewService]]:
     """The time and kind of the last change to anything that a container reads only at startup."""
     if spec.exporter or spec.haproxy:

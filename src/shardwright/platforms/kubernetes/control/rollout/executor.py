@@ -8,11 +8,10 @@ from dataclasses import dataclass, field, replace
 from shardwright.model.report import Finding, Report, Severity
 from shardwright.model.spec_change import explained
 from shardwright.platforms.kubernetes.coming_restarts import NewService, Reason
-from shardwright.platforms.kubernetes.containers import sidecar_secret
+from shardwright.platforms.kubernetes.containers import servers_secret, sidecar_secret
 from shardwright.platforms.kubernetes.control.failures.lost_nodes import fence
 from shardwright.platforms.kubernetes.control.network.outer_services import surplus_services
 from shardwright.platforms.kubernetes.control.own_objects import read_objects
-from shardwright.platforms.kubernetes.control.pods.stale_containers import delete_unused_scripts
 from shardwright.platforms.kubernetes.control.pods.watch_pods import FirstStarts, read_pods, read_revisions
 from shardwright.platforms.kubernetes.control.rollout.apply_manifests import compare
 from shardwright.platforms.kubernetes.control.rollout.interim_secrets import with_scripts_in_use
@@ -30,7 +29,7 @@ from shardwright.platforms.kubernetes.control.storage.volumes import (
 from shardwright.platforms.kubernetes.image_change import unknown_settings
 from shardwright.platforms.kubernetes.manifests import server_files
 from shardwright.platforms.kubernetes.object_changes import ObjectChange
-from shardwright.platforms.kubernetes.pending_files import PendingFiles
+from shardwright.platforms.kubernetes.pending_files import SHARED, PendingFiles
 from shardwright.platforms.kubernetes.plan import Rollout
 from shardwright.platforms.kubernetes.pod_names import declared_names, pod_names, pods_of, set_of
 from shardwright.platforms.kubernetes.pod_resources import resized_pods
@@ -231,7 +230,7 @@ class RolloutRun:
         if not writer.skips.names() and not any(finding.code == "spare-in-cluster" for finding in report.findings):
             self._scale_down()
             writer.update(with_scripts_in_use(writer.api, change.manifest) for change in self._of_sidecars)
-            writer.note(map(explained, delete_unused_scripts(writer.api, writer.spec)))
+            self._delete_unused_secrets()
             self._delete_surplus("Service")
         if self.rollout.after_proof and not surplus_services(writer.api, writer.spec):
             writer.apply(self.rollout.after_proof)
@@ -248,3 +247,18 @@ class RolloutRun:
         for found in read_objects(self.writer.api, kind, self.writer.spec.name):
             if found["metadata"]["name"] not in wanted:
                 self.writer.delete(kind, found["metadata"]["name"])
+
+    def _delete_unused_secrets(self) -> None:
+        """Delete the Secret of the servers, or that of the sidecars, once neither `cluster.yml` nor a pod needs it."""
+        api, spec = self.writer.api, self.writer.spec
+        of_servers = servers_secret(spec.name, name_taken=pods_of(spec).name_taken)
+        wanted = {one.name for one in self.rollout.blueprint.final if one.kind == "Secret"}
+        surplus = {of_servers, sidecar_secret(spec.name)} - wanted
+        for secret in read_objects(api, "Secret", spec.name) if surplus else ():
+            name, keys = secret["metadata"]["name"], {*(secret.get("data") or ())}
+            has_keys_of_others = name == of_servers and keys != {SHARED}
+            if name not in surplus or has_keys_of_others:
+                continue
+            volumes = [one for pod in read_objects(api, "Pod", spec.name) for one in pod["spec"].get("volumes", ())]
+            if not any(volume.get("secret", {}).get("secretName") == name for volume in volumes):
+                self.writer.delete("Secret", name)
