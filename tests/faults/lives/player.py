@@ -15,6 +15,8 @@ from tests.faults.lives.user import DEPLOY, User, may_leave_shard_in_one_zone
 
 SAVE_LIMIT = 60
 """Seconds for a snapshot or a rewrite of a few hundred keys."""
+FAILOVER_LIMIT = 30
+"""Seconds, on top of `down_after`, in which Sentinels notice that their primary answers as a replica, and give it up."""
 SAVING = ("rdb_bgsave_in_progress", "aof_rewrite_in_progress", "aof_rewrite_scheduled")
 
 
@@ -263,11 +265,14 @@ class _Player:
             self._deploy()
 
     def _await_repairs(self):
-        """The first deploy may have to make a pod. That starts a second one, which lets it join."""
+        """The first deploy may have to make a pod. That starts a second one, which lets it join. So does a failover."""
         for _ in range(2):
             self._heal()
             self.judge.run(Call(DEPLOY, self.refused))
             self._pass(2 * self.site.node_timeout)
+            end = self.site.now() + FAILOVER_LIMIT
+            while not self.servers.shards() and self.site.now() < end:
+                self._pass(1)
         # Repairs don't finish a killed deploy. Only the next good commit does.
         if len(self.servers.specs) == 1:
             self.judge.check_data(self.user.spec)
