@@ -153,7 +153,9 @@ class FakePods(InVirtualTime, PodSite):
         if pod not in pods:
             raise ConnectionRefusedError(f"no pod is behind {host}")
         files = self.secret(f"{CLUSTER}-tls")
-        identity = Identity(files.get("tls.crt", ""), files.get("ca.crt", "")) if tls else None
+        if tls and not files:
+            raise ConnectionRefusedError(f"the client has no certificate for {host}")
+        identity = Identity(files["tls.crt"], files["ca.crt"]) if tls else None
         if self.deployment.mode == "cluster":
             return ClusterConnection(self.hosts, address_of(pod), port, identity)
         return SentinelConnection(self.hosts, self.host_of(pod), port, identity)
