@@ -310,7 +310,7 @@ class Power(Protocol):
         """The processes that don't run, but that the platform would start by itself."""
 
     def require_stoppable(self) -> None:
-        """Refuse a stop by which the platform would delete data."""
+        """Refuse a stop by which the platform would delete data, or that it can't carry out."""
 
     def stop(self, seats: Collection[Seat], progress: PhaseProgress, *, last: bool = False) -> None:
         """Stop these processes until somebody starts them, and wait for their end.

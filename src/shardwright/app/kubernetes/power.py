@@ -12,13 +12,14 @@ from shardwright.model.option_words import ENVIRONMENT
 from shardwright.model.progress import PhaseProgress
 from shardwright.model.seat import Seat
 from shardwright.model.wording import count, listed
+from shardwright.platforms.kubernetes.control.own_objects import orphaned_pods
 from shardwright.platforms.kubernetes.control.platform import KubernetesPlatform
 from shardwright.platforms.kubernetes.control.pods.pod_ends import PodEnds
 from shardwright.platforms.kubernetes.control.pods.pod_queries import last_saves
 from shardwright.platforms.kubernetes.control.pods.watch_pods import read_pods
 from shardwright.platforms.kubernetes.control.rollout.reserved_nodes import NodeReservations
 from shardwright.platforms.kubernetes.control.rollout.stopped_sets import SetState, read_sets, release, scale
-from shardwright.platforms.kubernetes.pod_names import is_serverless, pods_of, wanted_members
+from shardwright.platforms.kubernetes.pod_names import is_serverless, pods_of, set_of, wanted_members
 from shardwright.platforms.kubernetes.pods import PodState
 from shardwright.waiting import Wait
 
@@ -78,6 +79,11 @@ class PodPower:
         if deleting := [found.name for found in sets if found.deletes_claims]:
             text = f"StatefulSet {deleting[0]} has whenScaled: Delete, so a stop would delete its volumes"
             raise PlanError("changes-pending", text, hint=f"shardwright deploy {ENVIRONMENT}  sets it back to Retain")
+        sets_of_orphans = {set_of(pod) for pod in orphaned_pods(self.platform.api, self.platform.spec.name)}
+        if missing := sets_of_orphans - {found.name for found in sets}:
+            text = f"StatefulSet {min(missing)} is missing, so a stop could neither end its pods nor bring them back"
+            hint = f"shardwright deploy {ENVIRONMENT}  creates it again; then run the same command again"
+            raise PlanError("changes-pending", text, hint=hint)
 
     def stop(self, seats: Collection[Seat], progress: PhaseProgress, *, last: bool = False) -> None:
         """See `Power.stop`."""

@@ -15,7 +15,7 @@ from shardwright.model.hazard_kind import HazardKind
 from shardwright.model.plan import Hazard, Phase, Plan
 from shardwright.model.progress import PhaseProgress
 from shardwright.model.seat import Seat
-from shardwright.platforms.kubernetes.control.own_objects import KINDS, protect_objects, read_objects
+from shardwright.platforms.kubernetes.control.own_objects import KINDS, orphaned_pods, protect_objects, read_objects
 from shardwright.platforms.kubernetes.control.platform import KubernetesPlatform
 from shardwright.platforms.kubernetes.control.pods.trial_sets import end_trials
 from shardwright.platforms.kubernetes.control.pods.watch_pods import read_pods
@@ -104,7 +104,11 @@ class PodRemoval(Job[DeleteObject]):
         kinds = [*KINDS, "PersistentVolumeClaim"] if self._with_data else [*KINDS]
         if not self._with_data and is_closed(api, cluster):  # only the Secret says that the data is incomplete
             kinds.remove("Secret")
-        objects = [(kind, one["metadata"]["name"]) for kind in kinds for one in read_objects(api, kind, cluster)]
+        objects = []
+        for kind in kinds:
+            objects += [(kind, one["metadata"]["name"]) for one in read_objects(api, kind, cluster)]
+            if kind == "StatefulSet":  # Kubernetes deletes only the pods that these own
+                objects += [("Pod", name) for name in orphaned_pods(api, cluster)]
         if self._with_data and read_key_record(api, cluster) is not None:
             objects.append(("ConfigMap", record_name(cluster)))
         return objects

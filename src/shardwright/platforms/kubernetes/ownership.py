@@ -22,7 +22,12 @@ MARK = "shardwright/cluster"
 SHARD = "shardwright/shard"
 INSTANCE = "app.kubernetes.io/instance"
 MANAGED_BY = "app.kubernetes.io/managed-by"
-_NAMES = {"StatefulSet": "(.+)-{}", "Service": "(.+)-{}-[0-9]+", "PersistentVolumeClaim": "data-(.+)-{}-[0-9]+"}
+_NAMES = {
+    "StatefulSet": "(.+)-{}",
+    "Pod": "(.+)-{}-[0-9]+",
+    "Service": "(.+)-{}-[0-9]+",
+    "PersistentVolumeClaim": "data-(.+)-{}-[0-9]+",
+}
 """The names of a shard's objects, by kind. The group is the cluster."""
 
 

@@ -33,6 +33,21 @@ def read_objects(api: Api, kind: str, cluster: str, labels: str = "") -> list[Ob
     return [found[name] for name in sorted(found)]
 
 
+def orphaned_pods(api: Api, cluster: str) -> list[str]:
+    """The names of the members that no StatefulSet owns, and that nobody has deleted. Kubernetes lets them run on.
+
+    ``kubectl delete --cascade=orphan`` leaves such pods, and so does a deploy that is killed while it replaces a set.
+    """
+    names = []
+    for pod in read_objects(api, "Pod", cluster):
+        metadata = pod["metadata"]
+        if metadata.get("ownerReferences") or "deletionTimestamp" in metadata:
+            continue
+        if owner("Pod", pod) == cluster:  # somebody's own pod may have the labels of a member
+            names.append(metadata["name"])
+    return sorted(names)
+
+
 def _read_secrets(api: Api, cluster: str) -> list[Object]:
     """By name, because the right to list Secrets shows the content of all in the namespace."""
     secrets = [api.get("Secret", cluster)]
