@@ -42,7 +42,7 @@ class Platform(Protocol):
 
     @property
     def writes_files(self) -> bool:
-        """Whether the run updates the files of all servers."""
+        """Whether the run updates the files of all servers. A preview answers for the run that it shows."""
 
     def seats(self) -> Iterable[Seat] | None:
         """The seats of the servers; None if `cluster.yml` declares them.

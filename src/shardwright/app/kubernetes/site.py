@@ -129,6 +129,7 @@ def open_pods(
             restarts=verb.supervises,
             ends_servers=command in (Command.STOP, Command.DRILL),
             creates_pods=verb.installs and lock,
+            writes_files=verb.installs,
             allowed=request.allow,
             certificates=environment.certificates if connects else None,
             unready=lambda: unready_nodes(spec, image, api, nodes),

@@ -110,6 +110,7 @@ class KubernetesPlatform:
         restarts: whether the run may restart servers.
         ends_servers: whether it ends them in another way, and so has to know how they would come back.
         creates_pods: whether the run updates the Kubernetes objects.
+        writes_files: see `Platform.writes_files`.
         allowed: the hazards that the user allowed by name.
         places: nodes, zones and addresses of the pods. `seats` fills it in.
         certificates: the certificate of the pods; None without TLS.
@@ -133,6 +134,7 @@ class KubernetesPlatform:
     restarts: bool = False
     ends_servers: bool = False
     creates_pods: bool = False
+    writes_files: bool = False
     allowed: Collection[str] = ()
     places: Places = field(default_factory=Places)
     certificates: Certificates | None = None
@@ -233,11 +235,6 @@ class KubernetesPlatform:
         if not self.restarts and not self.ends_servers:
             return None
         return PodSupervisor(self.api, self.wait, self.spec, self.processes, self.places, restarts, self.deploy)
-
-    @property
-    def writes_files(self) -> bool:
-        """See `Platform.writes_files`."""
-        return self.creates_pods
 
     def running(self) -> tuple[Seat, ...]:
         """The servers of the cluster that run now, without those to adopt."""
