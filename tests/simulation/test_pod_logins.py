@@ -336,3 +336,13 @@ def test_a_secret_goes_once_no_pod_mounts_it_unless_others_have_keys_in_it(added
     assert deployment.deploy(enabled, allow=RESTARTS).report.healthy
     assert ("cache" in secrets) == bool(added)
     assert_settled(deployment, enabled)
+
+
+def test_a_saved_plan_that_opens_the_sentinels_restarts_their_pods(tmp_path):
+    deployment, edit, file = deployed("sentinel"), {"sentinel": {"open": True}}, tmp_path / "plan.json"
+    pods, allow = uids(deployment), ("disconnects-clients",)
+    deployment.run(Command.PLAN, edit, allow=allow, out=file, dry=True)
+    assert "restart cache-server-0: " in file.read_text()
+    assert deployment.deploy(edit, allow=allow, plan=file).report.healthy
+    assert not uids(deployment) & pods
+    assert_settled(deployment, edit)

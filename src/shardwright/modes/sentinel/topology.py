@@ -87,6 +87,7 @@ class Topology:
         bundled: whether the engine is the one that comes with shardwright.
         max_unavailable: how many hosts or pods a rolling restart may take down together.
         sentinel_offset: the port of a Sentinel minus the client port of its seat.
+        in_pods: whether a Sentinel beside a server shares its pod, and so restarts only with it.
     """
 
     name: str
@@ -116,6 +117,7 @@ class Topology:
     down_sentinels: int = 0
     max_unavailable: int = 1
     sentinel_offset: int = SENTINEL_OFFSET
+    in_pods: bool = False
 
     @property
     def sharded(self) -> bool:
@@ -210,6 +212,7 @@ def place(spec: ClusterSpec, seats: Sequence[Seat]) -> Topology:
         serverless=serverless,
         max_unavailable=spec.most_unavailable,
         sentinel_offset=spec.sentinel_offset,
+        in_pods=spec.kubernetes is not None,
     )
 
 

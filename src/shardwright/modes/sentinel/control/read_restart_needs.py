@@ -15,13 +15,13 @@ from shardwright.members.settings.restart_needs import (
     reasons_by_binary,
     reasons_by_view,
 )
-from shardwright.model.process import seat_name
+from shardwright.model.process import beside, seat_name
 from shardwright.model.seat import Seat
 from shardwright.model.start_state import StartState
 from shardwright.modes.sentinel.control.observe import observe
 from shardwright.modes.sentinel.control.open_sentinels import still_closed
 from shardwright.modes.sentinel.state import SentinelView, State
-from shardwright.modes.sentinel.topology import AS_REDIS, Topology
+from shardwright.modes.sentinel.topology import AS_REDIS, SENTINEL, Topology
 
 NEW_CERTIFICATE = ("it reads its new certificate at the start",)
 NEW_TLS = ("it reads its new TLS settings at the start",)
@@ -141,4 +141,7 @@ def outdated_by_view(topology: Topology, state: State, context: RunContext) -> S
     for seat, view in state.sentinels.items():
         if not has_wanted_version(topology, view):
             outdated[seat] = (f"it runs {view.product} {view.version}",)
+    for server in state.servers if topology.in_pods else ():
+        if reasons := outdated.pop(beside(server, SENTINEL), ()):
+            outdated.setdefault(server, (f"for its Sentinel: {reasons[0]}",))
     return replace(state, outdated=outdated)
