@@ -30,7 +30,8 @@ def with_missing_keys(session: Session, report: Report, *, restored: bool = Fals
     now, counts = int(time.time()), _counts(report)
     records = _records(session)
     record = _newest(records)
-    if restored:  # the user has chosen what the shards hold
+    # After a restore, the user has chosen what the shards hold. A cache is not meant to keep its keys.
+    if restored or not session.environment.spec.persistence.uses_disk:
         expected: Sequence[KeyCount] = ()
     else:
         expected = record.expected(now) if record is not None else _of_backup(session, counts, now)
@@ -82,7 +83,7 @@ def _of_backup(session: Session, counts: Sequence[KeyCount], now: int) -> Sequen
     """What the newest backup with keys has. Reading it takes time, so other runs than deploys need a reason."""
     command = session.request.command
     has_reason = command is Command.DEPLOY or (command is Command.VERIFY and not all(one.keys for one in counts))
-    if not has_reason or not session.environment.spec.persistence.uses_disk:
+    if not has_reason:
         return ()
     backup = hints_of(session).backup(ALL_SLOTS)
     if backup is None:
