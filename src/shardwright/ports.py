@@ -151,6 +151,13 @@ class Supervisor(Protocol):
         """
         ...
 
+    def retire_files(self, nodes: Collection[Seat]) -> None:
+        """Move the data files of these servers away, which run without persistence and are about to restart.
+
+        The files stay if `cluster.yml` has persistence, or if a restore is unfinished. A failure is not reported.
+        """
+        ...
+
     def take_over(self, node: Seat, files: OldFiles) -> str:
         """Stop a server that has an `old_runner`, and start our service with a copy of its `files`.
 

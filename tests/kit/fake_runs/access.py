@@ -92,7 +92,7 @@ class FakeAccess:
                 case StartInstances(instances):
                     for one in instances:
                         hosts.start(hosts.processes[one.spoken_to])
-                case RetireFiles(one, is_spare=True):
+                case RetireFiles(one, moves_all=True):
                     _retire(hosts.processes[one.seat], "appendonly no\n")
                 case RetireFiles(one):
                     _retire(hosts.processes[one.seat], hosts.files[one.seat])

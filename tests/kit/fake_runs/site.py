@@ -38,6 +38,7 @@ from shardwright.platforms.hosts.changes.meanings import meaning
 from shardwright.platforms.hosts.changes.plan import Change, Stage
 from shardwright.platforms.hosts.changes.power import start_changes
 from shardwright.platforms.hosts.changes.removal import unused_certificates
+from shardwright.platforms.hosts.changes.retired_files import before_restart
 from shardwright.platforms.hosts.control.host_access import HostInspection
 from shardwright.platforms.hosts.platform import HostsPlatform
 from shardwright.ports import Clock, Transport
@@ -230,6 +231,13 @@ class FakeSite(HostsInTurn):
             except ShardwrightError as error:
                 failures[seat] = error.message
         return failures
+
+    def retire_files(self, seats: Collection[Seat]) -> None:
+        def moves(host: HostInspection) -> Sequence[Change]:
+            return [Change(Stage.FILES, *move) for move in before_restart(*host.blueprint_and_state, seats)]
+
+        self.look()
+        self.change("Retire old data files", moves)
 
     def withdraw(self, seats: Collection[Seat]) -> None:
         """Nothing stands between these servers and their clients."""

@@ -6,18 +6,13 @@ operator may save a snapshot at any time. So each deploy runs the script, as on 
 
 from __future__ import annotations
 
-import shlex
-
-from shardwright.app.kubernetes.disks import CONNECT_SECONDS, LOOK_SECONDS
 from shardwright.app.session import Session
-from shardwright.errors import ShardwrightError
-from shardwright.platforms.kubernetes.control.client.port_forward import PodStreams
 from shardwright.platforms.kubernetes.control.platform import KubernetesPlatform
 from shardwright.platforms.kubernetes.control.pods.watch_pods import read_pods
 from shardwright.platforms.kubernetes.control.storage.restores import is_closed
+from shardwright.platforms.kubernetes.control.storage.retire_files import retire_in_pod
 from shardwright.platforms.kubernetes.control.storage.volumes import read_configuration
 from shardwright.platforms.kubernetes.disk_pod import data_directory
-from shardwright.platforms.survey_script import DiskVerb, disk_command
 from shardwright.server.appendonly import saves_nothing
 
 
@@ -31,17 +26,11 @@ def retire_files(session: Session, platform: KubernetesPlatform) -> None:
     if not saves_nothing(read_configuration(api, platform.spec)) or is_closed(api, cluster):
         return
     data = data_directory(platform.spec)
-    # A pod gets a changed ConfigMap late, so its own file is not asked.
-    script = shlex.join(disk_command(DiskVerb.RETIRE, data, "", settings="appendonly no"))
 
     def retire(pod: str) -> None:
-        try:
-            lines = PodStreams(api).script(pod, script, CONNECT_SECONDS, LOOK_SECONDS)
-        except (OSError, ShardwrightError) as error:
-            lines = [str(error)]
-        if "retired" not in lines:
+        if failure := retire_in_pod(api, platform.spec, pod):
             session.warn(
-                f"{pod} may keep old data files in {data} ({' '.join(lines)[-200:]}). It could load them at a restart, "
+                f"{pod} may keep old data files in {data} ({failure}). It could load them at a restart, "
                 "and serve deleted keys. The next deploy tries again to move them"
             )
 

@@ -197,6 +197,10 @@ class _Asked:
         """See `ports.Supervisor.restart`."""
         return self.supervisor.restart(nodes)
 
+    def retire_files(self, nodes: Collection[Seat]) -> None:
+        """See `ports.Supervisor.retire_files`."""
+        self.supervisor.retire_files(nodes)
+
     def take_over(self, node: Seat, files: OldFiles) -> str:
         """See `ports.Supervisor.take_over`."""
         return self.supervisor.take_over(node, files)

@@ -8,12 +8,13 @@ from shardwright.errors import ApplyError
 from shardwright.members.replication.control.save_files import TIMEOUT, WaitContext
 from shardwright.members.replication.control.stopped_servers import with_last_words
 from shardwright.members.replication.control.takeover import take_over
+from shardwright.members.replication.downtime import keeps_nothing
 from shardwright.members.replication.observed_server import ObservedServer
 from shardwright.model.option_words import LOGS_LINE
 from shardwright.model.plan import Phase, Restart, Until
 from shardwright.model.seat import Seat
 from shardwright.ports import Supervisor, Transport
-from shardwright.server.last_save import ON_EXIT
+from shardwright.server.last_save import ON_EXIT, saves_on_exit
 from shardwright.server.replies import printable
 from shardwright.server.temporary_settings import NO_LAST_SAVE
 
@@ -37,6 +38,8 @@ def restart(
     ours = [step.node for step in steps if not step.takes_over]
     replicas = [seat for seat in ours if seat in servers and _saves_in_vain(servers[seat])]
     _set_last_save(replicas, NO_LAST_SAVE.value, context.transport)
+    if caches := [seat for seat in ours if seat in servers and _would_load_old_files(servers[seat])]:
+        supervisor.retire_files(caches)
     failed = supervisor.restart(ours) if ours else {}
     if not failed:
         return
@@ -48,6 +51,12 @@ def restart(
         hint="fix what the server reports, then run the same command again: it continues with these servers. "
         f"To read more:  {LOGS_LINE} {next(iter(failed))}",
     )
+
+
+def _would_load_old_files(server: ObservedServer) -> bool:
+    """Whether any data file of a server is older than its keys, and no other server replaces what it loads."""
+    saves = not keeps_nothing(server, ()) or saves_on_exit(server.settings, aof=False)
+    return server.load.replicas == 0 and not saves
 
 
 def _saves_in_vain(server: ObservedServer) -> bool:

@@ -117,11 +117,11 @@ class AcceptMove:
 class RetireFiles:
     """Move the data files that a server no longer writes to the directory `retired` beside them.
 
-    Of a stopped spare (`is_spare`), all are moved, whatever its configuration says.
+    With `moves_all`, all are moved, whatever its configuration says.
     """
 
     instance: Instance
-    is_spare: bool = False
+    moves_all: bool = False
 
 
 @dataclass(frozen=True, slots=True)

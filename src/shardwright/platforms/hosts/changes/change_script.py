@@ -256,7 +256,7 @@ class _Writer:
             case RenameMark(instance):
                 note, mark = f"{instance.config.removesuffix('.conf')}.expected", mark_of(self.blueprint, instance)
                 return self._call("step", number, "rename_mark", instance.data, note, mark)
-            case RetireFiles(instance, is_spare=True):  # its new configuration must not meet the old files
+            case RetireFiles(instance, moves_all=True):  # its new configuration must not meet the old files
                 command = disk_command(DiskVerb.RETIRE, instance.data, "", settings="appendonly no")
                 return self._call("step", number, "as_user", "timeout", "60", *command)
             case RetireFiles(instance):  # a broken disk must not prevent a removal

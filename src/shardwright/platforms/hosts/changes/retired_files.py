@@ -3,14 +3,15 @@
 A server leaves its files when persistence is turned off. Only its configuration shows that they are old. Without that
 configuration they would pass for its data, and bring back keys that clients have deleted. So they are moved first.
 
-This module only finds the servers that may have such files. Except for a spare, the script decides on the host, by the
-guard's rule.
+This module only finds the servers that may have such files. Except for a spare and before a restart, the script
+decides on the host, by the guard's rule.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Collection, Iterator
 
+from shardwright.model.seat import Seat
 from shardwright.platforms.hosts.blueprint.model import Blueprint, Instance
 from shardwright.platforms.hosts.changes.actions import RetireFiles
 from shardwright.platforms.hosts.state.model import HostState
@@ -40,6 +41,16 @@ def before_start(blueprint: Blueprint, state: HostState) -> Iterator[tuple[str, 
             yield _change(server)
 
 
+def before_restart(
+    blueprint: Blueprint, state: HostState, seats: Collection[Seat]
+) -> Iterator[tuple[str, RetireFiles]]:
+    """For those of `seats` that shall save nothing. They already run that way, but their files may not say so yet."""
+    wanted = {file.path: file.content for file in blueprint.files}
+    for server in _own_servers(blueprint, state):
+        if server.spoken_to in seats and saves_nothing(wanted.get(server.config, "")):
+            yield _change(server, moves_all=True)
+
+
 def after_proof(blueprint: Blueprint, state: HostState) -> Iterator[tuple[str, RetireFiles]]:
     """For servers that save nothing, as `cluster.yml` says, and still have data files, whoever has written them."""
     wanted = {file.path: file.content for file in blueprint.files}
@@ -56,7 +67,7 @@ def after_proof(blueprint: Blueprint, state: HostState) -> Iterator[tuple[str, R
 
 def of_spare(server: Instance) -> tuple[str, RetireFiles]:
     """For a stopped spare that gets another `appendonly`. It has no keys, but the file that it would load then may."""
-    return _change(server, is_spare=True)
+    return _change(server, moves_all=True)
 
 
 def _own_servers(blueprint: Blueprint, state: HostState) -> Iterator[Instance]:
@@ -67,6 +78,6 @@ def _own_servers(blueprint: Blueprint, state: HostState) -> Iterator[Instance]:
             yield server
 
 
-def _change(server: Instance, *, is_spare: bool = False) -> tuple[str, RetireFiles]:
+def _change(server: Instance, *, moves_all: bool = False) -> tuple[str, RetireFiles]:
     text = f"move the data files that {server.name} no longer writes to {server.data}/retired"
-    return text, RetireFiles(server, is_spare)
+    return text, RetireFiles(server, moves_all)

@@ -6,6 +6,7 @@ It needs the state of each host. It takes that from the run, or reads it itself 
 from __future__ import annotations
 
 from collections.abc import Callable, Collection, Mapping, Sequence
+from contextlib import suppress
 from dataclasses import replace
 from functools import cache
 from typing import NamedTuple
@@ -17,8 +18,9 @@ from shardwright.model.takeover import OldFiles
 from shardwright.parallel import run_parallel
 from shardwright.platforms.hosts.blueprint.host_blueprints import HostBlueprints
 from shardwright.platforms.hosts.blueprint.model import Blueprint, Instance
-from shardwright.platforms.hosts.changes import restarts
+from shardwright.platforms.hosts.changes import restarts, retired_files
 from shardwright.platforms.hosts.changes.batch_limits import INSPECTION_SECONDS
+from shardwright.platforms.hosts.changes.plan import Change, Stage
 from shardwright.platforms.hosts.changes.removal import stop_change
 from shardwright.platforms.hosts.script_errors import subject
 from shardwright.platforms.hosts.state import host_questions
@@ -86,6 +88,18 @@ class HostsSupervisor:
         jobs = [(look, there) for look in looks if (there := restarts.instances_at(look.blueprint, nodes))]
         failed = run_parallel(lambda job: self._restart(*job), jobs)
         return {i.spoken_to: why for (_, there), why in zip(jobs, failed, strict=True) if why for i in there}
+
+    def retire_files(self, nodes: Collection[Seat]) -> None:
+        """See `ports.Supervisor.retire_files`."""
+
+        def retire(look: ObservedHost) -> None:
+            moves = retired_files.before_restart(look.blueprint, look.state, nodes)
+            if changes := [Change(Stage.FILES, *move) for move in moves]:
+                script = restarts.restart_script(look.blueprint, look.state, changes)
+                self._shell.change(look.host, script, seconds=restarts.SECONDS)
+
+        with suppress(ShardwrightError):  # the restart reports a host that does not answer
+            run_parallel(retire, self._looks())
 
     def take_over(self, node: Seat, files: OldFiles) -> str:
         """See `ports.Supervisor.take_over`."""

@@ -31,6 +31,8 @@ from shardwright.platforms.kubernetes.control.pods.readiness import await_ready,
 from shardwright.platforms.kubernetes.control.pods.stale_containers import stale_containers
 from shardwright.platforms.kubernetes.control.pods.watch_pods import PodWait, read_pods, read_revisions
 from shardwright.platforms.kubernetes.control.rollout.executor import RolloutRun
+from shardwright.platforms.kubernetes.control.storage.restores import is_closed
+from shardwright.platforms.kubernetes.control.storage.retire_files import retire_in_pod
 from shardwright.platforms.kubernetes.control.storage.volumes import read_claims
 from shardwright.platforms.kubernetes.manifests import public_configuration
 from shardwright.platforms.kubernetes.memory_change import lower_limit, oversized_settings
@@ -177,6 +179,13 @@ class PodSupervisor:
         """The members that are being deleted, but still serve. The plan has counted on them."""
         members = [pods[seat.name] for seat in declared_seats(self.spec) if seat.name in pods]
         return [pod.name for pod in members if pod.leaving and pod.ready]
+
+    def retire_files(self, nodes: Collection[Seat]) -> None:
+        """See `ports.Supervisor.retire_files`."""
+        if self.spec.persistence.uses_disk or is_closed(self.api, self.spec.name):
+            return
+        for seat in nodes:
+            retire_in_pod(self.api, self.spec, seat.name)
 
     def take_over(self, node: Seat, files: OldFiles) -> str:  # noqa: ARG002
         """See `ports.Supervisor.take_over`. No plan asks for it: `started` gives no pod an `old_runner`."""
