@@ -287,6 +287,25 @@ def test_a_leaving_server_that_is_attached_again_at_once_is_released_again(machi
     assert_whole(machine)
 
 
+@pytest.mark.long
+@releases("valkey-9.1")
+def test_a_server_that_was_released_twice_returns_without_a_consent(machine: Machine) -> None:
+    let_primary_leave(machine)
+    machine.deploy()
+    released, primary = machine.at(machine.leaving[0]), machine.primary()
+    machine.at(primary).config_set("rdb-key-save-delay", 5_000_000)  # so the run finds the copy unfinished
+    released.publish("greetings", "raise the offset")
+    released.replicaof(machine.address, primary)
+    assert "detach" in machine.deploy()["steps"]
+    assert released.role()[0] == "master"
+
+    machine.ports, machine.leaving = [*machine.ports, *machine.leaving], ()
+    machine.more += "\nreplicas: 3"
+    machine.start()
+    with machine.context() as context:
+        assert machine.environment.mode.preview_plan(context).made.hazards == ()
+
+
 @dataclass
 class Dying:
     """A transport whose run dies at `moment`: 0 is before the first effect, 1 after it, 2 before the second.

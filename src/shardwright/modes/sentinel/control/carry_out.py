@@ -52,6 +52,8 @@ from shardwright.waiting import Wait
 
 _MENDED_BY_START = (RefusalReason.IMMUTABLE, RefusalReason.TOO_FEW_FILES)
 SHOWN = 6
+REATTACHED_LIMIT = 30.0
+"""Seconds in which a released server that is a replica again must begin its copy."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -103,6 +105,7 @@ class PhaseRunner:
             return ""
         if phase.until is Until.FORGOTTEN:
             self._await_unlinked(before, progress)
+        self._await_reattached(phase, before, progress)
         leaving = [step.node for step in phase.steps if isinstance(step, StopMonitoring) and step.node.leaving]
         if leaving and self.context.supervisor is not None:
             self.context.supervisor.withdraw(leaving)
@@ -177,6 +180,29 @@ class PhaseRunner:
             left = leftovers(self.topology, before.servers[step.node].settings, sharded=False)
             return any(row.name == step.setting and row in left for row in SAVED_BY_SENTINELS)
         return isinstance(step, EndFailover)
+
+    def _await_reattached(self, phase: Phase, before: State, progress: PhaseProgress) -> None:
+        """Let a released server that a Sentinel has attached again finish its copy, before it is detached once more.
+
+        A server remembers two replication streams. Without the copy, both would be its own, and nothing would show
+        that the primary has all its writes. A server that gets no copy is detached anyway.
+        """
+        detached = {step.node for step in phase.steps if isinstance(step, Detach)}
+        unlinked_servers = {seat: view for seat, view in before.servers.items() if not view.primary_link_up}
+        seats = [seat for seat, view in unlinked_servers.items() if seat in detached and view.released]
+        if not seats:
+            return
+        context = self.context
+
+        def uncopied() -> str:
+            state = observe(self.topology, context.transport)
+            for seat in seats:
+                if seat in state.silences or (seat in state.servers and not state.servers[seat].primary_link_up):
+                    return f"a Sentinel has attached {seat} again, and it has no whole copy yet"
+            return ""
+
+        work = ServerWork(context.transport, before.servers)
+        Wait(context.clock, REATTACHED_LIMIT, 0.1, 1.0, context.progress, progress.name, work).still_missing(uncopied)
 
     def _await_unlinked(self, before: State, progress: PhaseProgress) -> None:
         """Wait until the primary has dropped the replicas that a Sentinel is to forget."""
