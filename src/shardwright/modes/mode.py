@@ -83,6 +83,10 @@ class PlanPreview(Protocol):
     def layout(self) -> Layout:
         """The shards and roles that the plan starts from, and aims at."""
 
+    @property
+    def is_settled(self) -> bool:
+        """Whether the servers are known to have settled, so that no wait of the run would end a hazard."""
+
 
 @dataclass(frozen=True, slots=True)
 class DrillOrder:

@@ -162,7 +162,8 @@ def check_plan(
             with suppress(ObservationError):  # the run waits for these servers, and asks then
                 check_upgrade(session, upgraded)
     elif knows_options:
-        asked_later = () if is_estimate else _OF_INCIDENTS  # an estimate has waited for the servers to settle
+        is_settled = is_estimate or coming.is_settled  # an estimate has waited for that
+        asked_later = () if is_settled else _OF_INCIDENTS
         require_allowed(coming.made.hazards, (*session.request.allow, *asked_later), "the plan")
 
 

@@ -80,6 +80,7 @@ class PlanPreview:
     price: Price
     basis: Basis
     layout: Layout
+    is_settled: bool = False
 
 
 def preview_plan(topology: Topology, context: RunContext, new: NewProcesses | None = None) -> PlanPreview:

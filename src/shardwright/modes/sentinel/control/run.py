@@ -54,7 +54,7 @@ from shardwright.modes.sentinel.observed_copies import observed_copies
 from shardwright.modes.sentinel.plan import changed_setting_hazards, plan, refuse_other_names, refuse_silent
 from shardwright.modes.sentinel.prices import price
 from shardwright.modes.sentinel.standalone import refuse_watched
-from shardwright.modes.sentinel.state import State, incomplete
+from shardwright.modes.sentinel.state import State, incomplete, unsettled
 from shardwright.modes.sentinel.switchover import with_early_expiry
 from shardwright.modes.sentinel.topology import Topology
 from shardwright.modes.sentinel.vanished_servers import vanished_hazards
@@ -94,6 +94,7 @@ class PlanPreview:
     price: Price
     basis: Mapping[str, Any]
     layout: Layout
+    is_settled: bool
 
 
 def preview_plan(topology: Topology, context: RunContext, new: NewProcesses | None = None) -> PlanPreview:
@@ -127,7 +128,7 @@ def preview_plan(topology: Topology, context: RunContext, new: NewProcesses | No
         rest = with_closing(made.phases, logins.after, context.security, partial(_restarts_with, state))
     phases = (*logins.before, *context.encryption_phases(topology.nodes), *restarts, *rest)
     made = Plan(phases, (*logins.hazards, *made.hazards), digest(facts))
-    return PlanPreview(made, price(made, state), facts, layout_of(topology, state))
+    return PlanPreview(made, price(made, state), facts, layout_of(topology, state), not unsettled(state))
 
 
 def _restarts_with(state: State, seat: Seat) -> Seat:
