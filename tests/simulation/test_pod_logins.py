@@ -346,3 +346,14 @@ def test_a_saved_plan_that_opens_the_sentinels_restarts_their_pods(tmp_path):
     assert deployment.deploy(edit, allow=allow, plan=file).report.healthy
     assert not uids(deployment) & pods
     assert_settled(deployment, edit)
+
+
+def test_apply_leaves_the_opening_of_sentinels_to_a_deploy():
+    deployment, edit, allow = deployed("sentinel"), {"sentinel": {"open": True}}, ("disconnects-clients",)
+    outcome = deployment.run(Command.APPLY, edit, allow=allow)
+    assert [step for step in outcome.proof.steps if "default" in step] == []
+    hints = {finding.hint for finding in outcome.report.findings if finding.code == "user-unlike"}
+    assert hints == {"run a deploy: it restarts the Sentinel"}
+
+    assert deployment.deploy(edit, allow=allow).report.healthy
+    assert_settled(deployment, edit)

@@ -85,6 +85,9 @@ def sentinel_standing(found: Users, security: Security) -> AuthState:
     """Which logins a Sentinel with these users accepts, compared with `cluster.yml`."""
     wanted, default = sentinel_security(security), found[DEFAULT]
     standing = accepted(reworded(found, wanted), wanted)
+    if wanted.default.rules != _ALL:
+        # It is limited last. Until then, it may be the login of this run, or of other Sentinels.
+        standing = replace(standing, to_set=standing.to_set - {DEFAULT})
     if security.open_sentinels:
         # `default` gets no password. One that it still has goes with a restart, and its rights stay until then.
         to_limit = standing.to_limit if needs_no_password(default) else standing.to_limit - {DEFAULT}
