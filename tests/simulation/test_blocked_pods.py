@@ -52,6 +52,7 @@ OBSTACLES = {
     ),
     "to-one-server": Obstacle({"mode": "standalone", "replicas": None}, "not-alone", ("sentinel", "two-copies")),
     "password-without-previous": Obstacle({"security": {"password": {"env": "NEXT"}}}, "password-refused"),
+    "no-password": Obstacle({"security": {"password": None, "open": True}}, "password-refused"),
     "consent-for-settings": Obstacle({"persistence": {"aof": False}} | PASSWORD, "hazard-not-allowed"),
     "consent-for-restart": Obstacle(MORE_MEMORY, "hazard-not-allowed", ("standalone",)),
     "consent-for-sentinels": Obstacle({"mode": "sentinel", "replicas": 2}, "hazard-not-allowed", ("standalone",)),
@@ -158,6 +159,7 @@ def contents(deployment):
         "sentinel-to-shards-node",
         "two-copies-to-one-server-sentinel_objects",
         "cluster-no-tls-volume",
+        "sentinel-no-password-volume",
         "sentinel-exporter-without-shell-volume",
         "standalone-other-ca-stateful_set",
     ],
@@ -316,6 +318,18 @@ def test_a_deploy_by_hand_and_its_preview_refuse_alike_and_write_nothing(name):
     with pytest.raises(ShardwrightError) as refusal:
         deployment.deploy(OBSTACLES[name].edit)
     assert refusal.value.code == OBSTACLES[name].code
+    assert refusal.value.message == preview.error.message
+    assert deployment.api.writes == []
+
+
+@pytest.mark.parametrize("mode", MODES)
+@pytest.mark.parametrize("name", ["no-password", "password-without-previous"])
+def test_servers_that_reject_the_login_end_the_preview_and_the_deploy_before_any_write(name, mode):
+    deployment = deployed(mode)
+    preview = deployment.deploy(OBSTACLES[name].edit, dry=True)
+    with pytest.raises(ShardwrightError) as refusal:
+        deployment.deploy(OBSTACLES[name].edit)
+    assert refusal.value.code == "password-refused"
     assert refusal.value.message == preview.error.message
     assert deployment.api.writes == []
 

@@ -76,8 +76,9 @@ class User:
 
     def type(self, call, *, is_mistake=False, gives_up_when_killed=False):
         """Get a call carried out. Returns whether it was. Its spec may get the edits that hints ask for."""
-        # Only real hosts refuse these edits. Elsewhere, the user has read the manual.
-        is_unchecked = call.words[0] == "deploy" and not self.site.has("real") and not is_mistake
+        # The fake hosts don't refuse these edits. There, the user has read the manual.
+        has_checks = self.site.has("real") or self.site.has("pods")
+        is_unchecked = call.words[0] == "deploy" and not has_checks and not is_mistake
         if is_unchecked and needs_downtime(self.spec, call.spec):
             self.type(Call(REMOVE, self.spec))
         for _ in range(ROUNDS):

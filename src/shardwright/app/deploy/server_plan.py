@@ -11,6 +11,7 @@ from shardwright.app.site import KeepsDisks, KeepsLook
 from shardwright.errors import ObservationError, PlanError, ServersSilent, ShardwrightError
 from shardwright.members.replication.control.blocked_servers import refuse_blocked
 from shardwright.members.replication.recovery_plan import SHARD_DOWN
+from shardwright.members.security.control.password_rotation import refused
 from shardwright.model.consent import missing_consent, require_allowed
 from shardwright.model.hazard_kind import HazardKind
 from shardwright.model.new_processes import NewProcesses
@@ -95,6 +96,11 @@ def check_new_files(session: Session, running: Sequence[Seat], refusals: list[Sh
     """Add to `refusals` why these servers can't take their new files. For the result, see `refuse_harmful_settings`."""
     losing_modules: Sequence[Seat] = ()
     with session.context() as context:
+        assert context.rotation is not None
+        # The other checks would take these servers for stopped.
+        if refusing := context.rotation.survey(running).refusing:
+            with collected(refusals):
+                raise refused(refusing, context.security)
         if session.site.switches_together():
             refuse_blocked(context.transport, running)
         if context.certificates is not None:

@@ -21,7 +21,7 @@ from shardwright.app.request import Request
 from shardwright.app.run import run_stages
 from shardwright.app.run_changes import made_changes
 from shardwright.app.session import Session, warn_on_stderr
-from shardwright.errors import LeaseHeld, ShardwrightError
+from shardwright.errors import LeaseHeld, LoginRefused, ShardwrightError
 from shardwright.members.run_context import RunContext
 from shardwright.model.consent import hazards_of
 from shardwright.model.edit import Aspect
@@ -204,6 +204,7 @@ class _UnattendedDeploy(Deploy):
         if is_refused:
             self.repairs.follow_new_ca()
         with _warning_of(self.session.warn, "the replacement of lost members has failed", but=error):
+            self.needs_deployed_spec |= self._removes_password(error)
             if repairs.reaches_servers and edit.touches(Aspect.PASSWORD):
                 has_old_password = self._use_deployed_password()
             # Only then has the deploy not come through these two stages, or could not log in.
@@ -222,6 +223,13 @@ class _UnattendedDeploy(Deploy):
             )
         if repairs.reaches_servers:
             self.repairs.make(is_blocked=is_decided)
+
+    def _removes_password(self, error: ShardwrightError) -> bool:
+        """Such a spec also lacks the servers' users and their Secret. If that is deleted, only the servers can tell."""
+        spec = self.session.environment.spec
+        if spec.security.password is not None:
+            return False
+        return isinstance(error, LoginRefused) or deployed_password(self.api, spec.name) is not None
 
     def _use_replicas(self, replicas: int) -> None:
         """Go on with the servers and Sentinels that exist."""

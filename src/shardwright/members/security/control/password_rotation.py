@@ -288,8 +288,7 @@ class Rotation:
         self.refuse_unknown_rules(found)
         if not self.security.has_logins:
             return found
-        if found.refusing:
-            raise refused(found.refusing, self.security)
+        self.require_login(found)
         self.refuse_strangers(found)
         self.refuse_left_out(found)
         if found.unheard and self.forecast(found)[0]:
@@ -324,6 +323,15 @@ class Rotation:
         for phase in phases:
             found = self._carry_out(partial(_again, phase), found, progress)
         return found
+
+    def require_login(self, found: Survey) -> None:
+        """Refuse to plan for servers that reject every login. If `cluster.yml` has none, the plan names them as silent.
+
+        Raises:
+            ObservationError: ``password-refused``.
+        """
+        if found.refusing and self.security.has_logins:
+            raise refused(found.refusing, self.security)
 
     def refuse_strangers(self, found: Survey) -> None:
         """Refuse to give our users to a server of another deployment: nothing else keeps replicas from copying it.

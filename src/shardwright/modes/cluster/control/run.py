@@ -23,7 +23,6 @@ from shardwright.members.replication.held_servers import RELEASE_LIMIT, still_he
 from shardwright.members.replication.recopy import with_allowed_copies
 from shardwright.members.replication.stale_plan import refuse_stale_plan
 from shardwright.members.run_context import RunContext
-from shardwright.members.security.control.password_rotation import refused
 from shardwright.members.security.password_phases import closes_before_restarts, with_closing
 from shardwright.members.settings.control.module_data import refuse_module_removal
 from shardwright.members.settings.restart_needs import outdated_findings
@@ -98,8 +97,7 @@ def preview_plan(topology: Topology, context: RunContext, new: NewProcesses | No
     found = rotation.survey(topology.living)
     rotation.refuse_strangers(found)
     rotation.refuse_unknown_rules(found)
-    if found.refusing and rotation.security.closed:
-        raise refused(found.refusing, rotation.security)
+    rotation.require_login(found)
     if found.open:
         context = context.with_open_servers()
     transport = rotation.transport_with_working_logins(found)

@@ -170,8 +170,7 @@ def forecast(topology: Topology, context: RunContext) -> Forecast:
     rotation.refuse_unknown_rules(servers)
     if servers.open:
         context = context.with_open_servers()
-    if servers.refusing and sent_login(rotation.security) is not None:
-        raise refused(servers.refusing, rotation.security)
+    rotation.require_login(servers)
     sentinels = survey(topology, rotation)
     of_servers, after = rotation.forecast(servers)
     leak = [phase for phase in of_servers if isinstance(phase.steps[0], SwapPassword | RenewLogin)]
