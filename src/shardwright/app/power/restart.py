@@ -124,6 +124,7 @@ class _Planned:
     price: Price
     basis: Mapping[str, Any]
     layout: Layout
+    is_settled: bool
 
 
 def _plan(session: Session, context: RunContext) -> _Planned:
@@ -141,7 +142,7 @@ def _plan(session: Session, context: RunContext) -> _Planned:
         text = f"the servers differ from cluster.yml, so a restart would take {more}, such as: {others[0]}"
         raise PlanError("changes-pending", text, hint=f"shardwright deploy {ENVIRONMENT}  first; then restart")
     hazards = tuple(replace(hazard, way_out="") for hazard in seen.made.hazards)
-    return _Planned(replace(seen.made, hazards=hazards), seen.price, seen.basis, seen.layout)
+    return _Planned(replace(seen.made, hazards=hazards), seen.price, seen.basis, seen.layout, seen.is_settled)
 
 
 def _without_full_syncs(steps: list[Step], layout: Layout) -> list[Step]:
