@@ -536,6 +536,7 @@ def _with_member_id(picture, old, new):
     """The ID also picks the public password of open Sentinels, which is the only one that `STRANGER` lacks."""
     old_password, new_password = (f"shardwright:open:{sha256(one.encode()).digest()[0]:03}" for one in (old, new))
     old_rule, new_rule = (f"#{sha256(one.encode()).hexdigest()}" for one in (old_password, new_password))
+    swapped = {old_rule: new_rule, new_rule: old_rule}  # without Sentinels, it has both
 
     def renamed(text):
         return text.replace(old, new).replace(old_password, new_password)
@@ -545,7 +546,7 @@ def _with_member_id(picture, old, new):
         settings = {name: renamed(value) for name, value in process.settings.items()}
         users = {renamed(name): rules for name, rules in process.users.items()}
         if STRANGER in users:
-            users[STRANGER] = [old_rule if rule == new_rule else rule for rule in users[STRANGER]]
+            users[STRANGER] = [swapped.get(rule, rule) for rule in users[STRANGER]]
         processes[place] = process._replace(settings=settings, users=users)
     return Picture(processes, {name: renamed(text) for name, text in picture.files.items()})
 
