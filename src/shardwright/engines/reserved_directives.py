@@ -66,6 +66,8 @@ OWNED: Mapping[str, str] = MappingProxyType(
         "enable-module-command": _NEVER,
     }
 )
+PERSISTENCE = ("appendonly", "appendfsync", "save")
+"""The directives that the section `persistence` sets."""
 PER_SERVER = frozenset({"bind", "unixsocket", "unixsocketperm", "unixsocketgroup", "logfile"})
 """Allowed under `settings`, but each server has its own value. So only its file has it, and no topology."""
 _PREFIXES = ("tls-", "cluster-announce-", "rdma-")

@@ -7,7 +7,8 @@ test checks that. They do not know who sends these commands, or why.
 from __future__ import annotations
 
 import hashlib
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from types import MappingProxyType
 from typing import Literal
 
 from shardwright.model.secret import Secret
@@ -42,6 +43,11 @@ SEND_REPLIES: Command = ("CLIENT", "REPLY", "ON")
 """Changes nothing on a new connection. It shows whether the user may skip replies."""
 WHOLE_DATABASES = ("FLUSHALL", "FLUSHDB", "SWAPDB")
 """The commands that change all keys of a database without naming them."""
+
+DETACH_SETTINGS: Mapping[str, str] = MappingProxyType(
+    {"min-replicas-to-write": "1", "min-replicas-max-lag": "5", "replica-priority": "0"}
+)
+"""A server gets these when a run releases it from its primary. Then it refuses writes, and no Sentinel promotes it."""
 
 CERTIFICATE_FILES: Command = ("CONFIG", "GET", "tls-cert-file", "tls-key-file")
 """Changes nothing. Pass the reply to `load_certificate`."""

@@ -10,7 +10,7 @@ from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
 
 from shardwright.engines import Directive, Table, owner, same_value
-from shardwright.engines.reserved_directives import PER_SERVER
+from shardwright.engines.reserved_directives import PER_SERVER, PERSISTENCE
 from shardwright.engines.values import bytes_of
 from shardwright.members.replaced.live_servers import Effects, LiveServer, is_exception
 from shardwright.members.settings.leftovers import temporary_names
@@ -19,11 +19,9 @@ from shardwright.model.report import Finding, Severity
 from shardwright.model.seat import Seat
 from shardwright.model.servers import Servers, defaults_on, settings_on
 from shardwright.model.wording import listed
+from shardwright.server.commands import DETACH_SETTINGS
 from shardwright.server.replica_buffers import OUTPUT_LIMITS
 from shardwright.server.running_settings import table_of
-
-_PERSISTENCE = ("appendonly", "appendfsync", "save")
-_RELEASE = ("replica-priority", "min-replicas-to-write", "min-replicas-max-lag")
 
 
 @dataclass(frozen=True, slots=True)
@@ -59,7 +57,7 @@ def _set_by_hand(topology: Servers, seat: Seat, servers: Mapping[Seat, LiveServe
     if "maxmemory" in dict(topology.settings) and "maxmemory" not in settings:
         ignored.add("maxmemory")  # it is a share, and the host's memory is unknown
     if seat.leaving and server.settings.get("replica-priority") == "0":
-        ignored.update(_RELEASE)  # a run has set them, to release this server
+        ignored.update(DETACH_SETTINGS)  # a run has set them, to release this server
     for name, value in sorted(server.settings.items()):
         directive = table.get(name)
         if directive is None or directive.name != name or name in ignored or not _is_open_to_users(directive, server):
@@ -86,7 +84,7 @@ def _spelt(settings: Mapping[str, str], table: Table) -> dict[str, str]:
 def _is_open_to_users(directive: Directive, server: LiveServer) -> bool:
     """Whether CONFIG SET can change it to some effect, and `cluster.yml` can give all servers one value."""
     name = directive.name
-    if name in _PERSISTENCE:
+    if name in PERSISTENCE:
         return True
     if not directive.live or directive.alias or directive.default is None or name in PER_SERVER:
         return False

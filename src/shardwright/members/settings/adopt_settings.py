@@ -9,6 +9,7 @@ from __future__ import annotations
 from collections.abc import Collection, Iterator, Mapping
 from dataclasses import dataclass
 
+from shardwright.engines.reserved_directives import PERSISTENCE
 from shardwright.errors import PlanError
 from shardwright.members.replication.observed_server import ObservedServer
 from shardwright.model.loss import Loss
@@ -17,8 +18,6 @@ from shardwright.model.seat import Seat
 from shardwright.model.wording import listed
 from shardwright.server.running_settings import FORMED, ServerFacts, undeclared
 from shardwright.spec.model import Persistence
-
-_KEPT = ("appendonly", "appendfsync", "save")
 
 
 @dataclass(frozen=True, slots=True)
@@ -39,11 +38,11 @@ def adopted_settings(views: Mapping[Seat, ServerFacts], own: Collection[str]) ->
     written: dict[str, str] = {}
     findings: list[Finding] = []
     losses: list[Loss] = []
-    for name in sorted({*changed, *_KEPT, *own}):
+    for name in sorted({*changed, *PERSISTENCE, *own}):
         values = _values(name, views)
         value = max(values, key=lambda v: (len(values[v]), v))
         uniform = len(values) == 1
-        if uniform or name in FORMED or name in _KEPT or name in own:
+        if uniform or name in FORMED or name in PERSISTENCE or name in own:
             written[name] = value
         if uniform:
             continue

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 
+from shardwright.engines.reserved_directives import PERSISTENCE
 from shardwright.members.replication.observed_server import ObservedServer
 from shardwright.members.replication.resync_loop import BUFFERS, may_be_cut_off
 from shardwright.members.settings.wanted import Wanted
@@ -20,7 +21,6 @@ from shardwright.server.settings_diff import differing_settings, is_live
 
 BYTES_A_SECOND = 10 * 2**20
 """Bytes per second that the slowest disk writes."""
-_PERSISTENCE = ("appendonly", "appendfsync", "save")
 
 
 def setting_steps(seat: Seat, view: ObservedServer, wanted: Mapping[str, str]) -> Iterator[Configure]:
@@ -37,7 +37,7 @@ def persistence_steps(seat: Seat, view: ObservedServer, wanted: Mapping[str, str
 
     Its configuration and its data files must fit what it runs with. Otherwise, a restart would load the wrong file.
     """
-    return [step for step in setting_steps(seat, view, wanted) if step.setting in _PERSISTENCE]
+    return [step for step in setting_steps(seat, view, wanted) if step.setting in PERSISTENCE]
 
 
 def buffer_steps(

@@ -13,10 +13,11 @@ from shardwright.model.sentinel_steps import Detach, EndFailover, ForgetLost, Mo
 from shardwright.model.wire import Command
 from shardwright.modes.sentinel.sentinel_users import alias_commands, sent_login, sentinel_security
 from shardwright.modes.sentinel.state import RELEASED
-from shardwright.modes.sentinel.topology import ANNOUNCED_IP, PRIORITY, Topology
+from shardwright.modes.sentinel.topology import ANNOUNCED_IP, Topology
 from shardwright.ports import Addresses
 from shardwright.server import users
 from shardwright.server.commands import (
+    DETACH_SETTINGS,
     RELEASE_WRITES,
     RESET_STATISTICS,
     REWRITE_CONFIGURATION,
@@ -41,7 +42,7 @@ _PROMOTE: tuple[Command, ...] = (("REPLICAOF", "NO", "ONE"), ("CONFIG", "REWRITE
 _DETACH: tuple[Command, ...] = (
     # A Sentinel that still knows the server attaches it again. Those that forgot it can't reach this address.
     config_set(ANNOUNCED_IP, RELEASED),
-    config_set_all((("min-replicas-to-write", "1"), ("min-replicas-max-lag", "5"), (PRIORITY, "0"))),
+    config_set_all(DETACH_SETTINGS.items()),
     *_PROMOTE,
     *CLOSE_CLIENTS,
 )
