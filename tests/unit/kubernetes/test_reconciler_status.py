@@ -166,6 +166,12 @@ def test_a_member_that_stays_down_ends_the_proof_until_the_next_one(bench, fault
     assert (bench.says(), bench.reasons) == (PROVED, ["Proved", "Degraded", "Proved"])
 
 
+def test_a_member_that_refuses_the_login_is_down_only_if_its_pod_is_not_ready():
+    pods = PODS | {"a-1": replace(PODS["a-1"], ready=False)}
+    faults = faults_of([*ROLES], pods, {}, "pods", refusing=[*ROLES])
+    assert [(fault.subject, fault.code) for fault in faults] == [("a-1", "pod-not-ready")]
+
+
 def test_short_restarts_keep_the_proof_and_write_nothing(bench):
     bench.deploy()
     bench.there.asked.clear()

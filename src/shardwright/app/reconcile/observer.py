@@ -65,6 +65,7 @@ class Observer:
         self._pods: Mapping[str, Object] | None = None
         self._pods_changed = threading.Event()
         self._servers = _Servers()
+        self._refusing: frozenset[str] = frozenset()
         self._causes: dict[str, Finding] = {}
 
     def follow_pods(self) -> None:
@@ -114,7 +115,8 @@ class Observer:
             return ()
         names = [seat.name for seat in declared_seats(environment.spec)]
         states = {name: pod_state(pod) for name, pod in pods.items()}
-        return faults_of(names, states, {member.name: member.role for member in members.pods}, self._api.namespace)
+        roles = {member.name: member.role for member in members.pods}
+        return faults_of(names, states, roles, self._api.namespace, self._refusing)
 
     def reconnect(self) -> None:
         """Look up the addresses of the servers again: a deploy may have made new Services."""
@@ -132,10 +134,12 @@ class Observer:
         if (pods := self._pods) is None:
             return
         running = frozenset(name for name, pod in pods.items() if pod_state(pod).running)
-        roles: Mapping[str, str] = {}
+        answers: Mapping[str, Answer] = {}
         try:
-            roles = self._servers.roles(self.environment, running)
+            answers = self._servers.ask_roles(self.environment, running)
         finally:
+            roles = {name: _role(answer) for name, answer in answers.items()}
+            self._refusing = frozenset(name for name, answer in answers.items() if _refuses_login(answer))
             found = frozenset(_member(pod, roles.get(name, "")) for name, pod in pods.items())
             if self.members is None or found != self.members.pods:
                 now = self._clock.now()
@@ -157,13 +161,13 @@ class _Servers:
         self._seats: list[Seat] = []
         self._transport: Transport | None = None
 
-    def roles(self, environment: Environment | None, names: frozenset[str]) -> dict[str, str]:
+    def ask_roles(self, environment: Environment | None, names: frozenset[str]) -> dict[str, Answer]:
         if environment is None or not names:
             return {}
         if self._transport is None or environment is not self._environment or names != self._names:
             self._transport = self._open(environment, names)
         answers = self._transport.ask(dict.fromkeys(self._seats, (("ROLE",),)), timeout=ANSWER_LIMIT)
-        return {seat_name(seat): _role(answer) for seat, answer in answers.items()}
+        return {seat_name(seat): answer for seat, answer in answers.items()}
 
     def _open(self, environment: Environment, names: frozenset[str]) -> Transport:
         self._opened.close()
@@ -189,6 +193,10 @@ def _role(answer: Answer) -> str:
             return WATCHING if primaries else UNASSIGNED
         case _:
             return ""
+
+
+def _refuses_login(answer: Answer) -> bool:
+    return isinstance(answer, Silence) and answer.reason == "unauthorised"
 
 
 def _member(pod: Object, role: str) -> Member:

@@ -36,21 +36,28 @@ class Outages:
 
 
 def faults_of(
-    names: Sequence[str], pods: Mapping[str, PodState], roles: Mapping[str, str], namespace: str
+    names: Sequence[str],
+    pods: Mapping[str, PodState],
+    roles: Mapping[str, str],
+    namespace: str,
+    refusing: Collection[str] = (),
 ) -> tuple[Finding, ...]:
-    """A finding for each of the named members that is down now. `roles` are those of `Member`."""
+    """A finding for each of the named members that is down now. `roles` are those of `Member`.
+
+    The members in `refusing` reject our login. They tell no role, but they answer, so only their pods are judged.
+    """
     if not pods.keys() & names:
         hint = f"kubectl get statefulsets -n {namespace}"
         return tuple(Finding("pods-missing", Severity.ERROR, name, "there is no such pod", hint) for name in names)
     faults = []
     for name in names:
-        if fault := _fault(name, pods.get(name), roles.get(name, "")):
+        if fault := _fault(name, pods.get(name), roles.get(name, ""), refuses_login=name in refusing):
             described = f"pod {name}" if name in pods else f"statefulset {name.rpartition('-')[0]}"
             faults.append(replace(fault, hint=f"kubectl describe -n {namespace} {described}"))
     return tuple(faults)
 
 
-def _fault(name: str, pod: PodState | None, role: str) -> Finding | None:
+def _fault(name: str, pod: PodState | None, role: str, *, refuses_login: bool) -> Finding | None:
     if pod is None:
         return Finding("pod-down", Severity.ERROR, name, "there is no such pod")
     if pod.leaving:
@@ -58,7 +65,7 @@ def _fault(name: str, pod: PodState | None, role: str) -> Finding | None:
     process = "its Sentinel" if pod.serverless else "its server"
     if not pod.running:
         return Finding("pod-down", Severity.ERROR, name, _joined((f"{process} does not run", pod.reason, pod.words)))
-    if not role:  # Kubernetes needs most of a minute to notice a dead node
+    if not role and not refuses_login:  # Kubernetes needs most of a minute to notice a dead node
         return Finding("server-unreachable", Severity.ERROR, name, f"{process} on node {pod.node} does not answer")
     if role == COPYING:
         return Finding("replica-link-down", Severity.ERROR, name, "it has no link to its primary")
