@@ -11,7 +11,7 @@ from tests.faults.lives.events import BAD_DISKS, COMMANDS, CUTS, POD_FAULTS, VER
 from tests.faults.lives.judge import Fault, Judge
 from tests.faults.lives.servers import UNREACHED, Servers
 from tests.faults.lives.site import FILE, Call, hosts_of
-from tests.faults.lives.user import DEPLOY, User, may_leave_shard_in_one_zone
+from tests.faults.lives.user import DEPLOY, User, may_leave_shard_in_one_zone, needs_downtime
 
 SAVE_LIMIT = 60
 """Seconds for a snapshot or a rewrite of a few hundred keys."""
@@ -105,6 +105,10 @@ class _Player:
         self._deploy_commit(step, self.commits[-1].reverted(self.commits[-2:][0]))
 
     def _deploy_commit(self, step, spec):
+        # These edits are mistakes only for servers that exist. After a removal, a killed deploy may have made none.
+        needs_servers = step.mistake and any({"port", "tls", "replicas"} & edit.keys() for edit in step.edits)
+        if needs_servers and any(needs_downtime(old, self.user.spec) for old in self.servers.specs):
+            self._deploy()
         # `apply` needs running servers.
         verb = step.what if step.what and self.user.is_calm else "deploy"
         call = Call((verb, FILE), spec, by=step.by, clone=step.clone, killed_at=step.killed_at)
