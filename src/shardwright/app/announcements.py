@@ -41,7 +41,7 @@ class Announcements:
             self.give(self._about_clients(steps, servers, context, sharded=sharded))
         # A run that disturbs no server leaves the versions to its proof. A preview has no proof.
         if self.warn is None or self._usages is not None:
-            self._name_mixed_formats(servers, context.transport)
+            self._name_mixed_formats(servers, context.transport, sharded=sharded)
 
     @cached_property
     def replaced(self) -> ReplacedValues:
@@ -60,15 +60,18 @@ class Announcements:
             if self.warn is not None:
                 self.warn(finding.text)
 
-    def _name_mixed_formats(self, servers: Sequence[Seat], transport: Transport) -> None:
+    def _name_mixed_formats(self, servers: Sequence[Seat], transport: Transport, *, sharded: bool) -> None:
         """Only the first look counts: each upgrade mixes the formats on its way."""
-        from shardwright.members.replication.control.read_engines import read_engines
+        from shardwright.members.replication.control.read_engines import cluster_members, read_engines
         from shardwright.members.replication.stranded_replicas import format_warning
 
         if self._knows_versions or len(servers) < 2:
             return
         self._knows_versions = True
-        if (warning := format_warning(read_engines(servers, transport))) is None:
+        engines = read_engines(servers, transport)
+        if sharded and format_warning(engines):
+            engines = cluster_members(engines, transport)  # a spare gets its upgrade before it joins
+        if (warning := format_warning(engines)) is None:
             return
         finding = Finding("versions-mixed", Severity.WARNING, "servers", *warning)
         if self.warn is None:

@@ -10,7 +10,7 @@ import re
 from collections.abc import Mapping
 
 from shardwright.model.masking import masked
-from shardwright.model.wire import Reply, ReplyError
+from shardwright.model.wire import Answer, Reply, ReplyError, Silence
 
 _NUMBER = re.compile(r"-?[0-9]{1,19}", re.ASCII)
 """The format of the servers' 64-bit counters. `str.isdigit` also accepts digits that `int` rejects."""
@@ -55,6 +55,12 @@ def parse_info(reply: Reply) -> dict[str, str]:
 def info_of(reply: Reply) -> dict[str, str]:
     """Like `parse_info`, but a reply that is an error, or not text, has no fields."""
     return parse_info(reply) if isinstance(reply, bytes) else {}
+
+
+def is_outside_cluster(answer: Answer) -> bool:
+    """Whether this answer to ``CLUSTER INFO`` is that of a server without peers and slots. False if it is silent."""
+    fields = {} if isinstance(answer, Silence) else info_of(answer[0])
+    return fields.get("cluster_known_nodes") == "1" and fields.get("cluster_slots_assigned") == "0"
 
 
 def printable(text: str, limit: int = 200) -> str:

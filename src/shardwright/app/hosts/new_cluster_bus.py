@@ -11,7 +11,6 @@ from contextlib import closing
 from shardwright.app.hosts.run_hosts import RunHosts
 from shardwright.errors import PlanError
 from shardwright.model.unprotected_bus import unprotected_bus
-from shardwright.model.wire import Silence
 from shardwright.model.wording import listed
 from shardwright.parallel import run_parallel
 from shardwright.platforms.hosts.blueprint.model import Blueprint
@@ -21,7 +20,7 @@ from shardwright.platforms.hosts.state.data_directories import awaits_mount
 from shardwright.platforms.hosts.state.model import HostState
 from shardwright.platforms.hosts.state.running_instances import is_running
 from shardwright.platforms.hosts.takeover.old_servers import old_servers
-from shardwright.server.replies import info_of
+from shardwright.server.replies import is_outside_cluster
 from shardwright.server.restore_access import is_restoring
 from shardwright.spec.model import ServiceManager
 
@@ -101,8 +100,4 @@ def _is_new(hosts: RunHosts) -> bool:
         return True
     with closing(hosts.session.transport()) as transport:
         answers = transport.ask(dict.fromkeys(sorted(to_ask), (("CLUSTER", "INFO"),)), timeout=ASK_SECONDS)
-    for answer in answers.values():
-        fields = {} if isinstance(answer, Silence) else info_of(answer[0])
-        if fields.get("cluster_known_nodes") != "1" or fields.get("cluster_slots_assigned") != "0":
-            return False
-    return True
+    return all(is_outside_cluster(answer) for answer in answers.values())

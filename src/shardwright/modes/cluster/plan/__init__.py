@@ -63,6 +63,7 @@ from shardwright.modes.cluster.plan.reset import after_resets, reset_phase
 from shardwright.modes.cluster.plan.reshard import reshard_phase, wait_for_agreement_phase
 from shardwright.modes.cluster.plan.resync_buffers import buffers_phase
 from shardwright.modes.cluster.plan.rolling_restart import (
+    after_idle_upgrades,
     restart_idle_phase,
     restart_spares_phases,
     rolling_restart,
@@ -136,7 +137,8 @@ def _phases(topology: Topology, state: ClusterState) -> tuple[list[Phase | None]
     gathering, bare = join_phases(topology, state, assignment)
     held = {step.node for step in steps_of([electable])}
     gathering = tuple(with_feeding(phase, topology, state, held) for phase in gathering)
-    move, many = reshard_phase(topology, state, assignment, handed)
+    idle_restarts = restart_idle_phase(topology, state)
+    move, many = reshard_phase(topology, after_idle_upgrades(state, idle_restarts), assignment, handed)
     room = higher_limit_phase(topology, state) if move or handed else None
     drained = replicate_drained_phase(topology, state, assignment)
     dismiss, emptied = remove_spares_phase(topology, state, handed)
@@ -154,7 +156,7 @@ def _phases(topology: Topology, state: ClusterState) -> tuple[list[Phase | None]
         room,
         succeed,
         early,
-        restart_idle_phase(topology, state),
+        idle_restarts,
         *upgrades,
         functions_phase(state, prepare),
         prepare,

@@ -15,7 +15,7 @@ Each phase ends when its servers are back and have caught up.
 from __future__ import annotations
 
 from collections.abc import Collection, Iterator, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 from shardwright.members.replication.downtime import (
     LEAVE_RUNNING,
@@ -106,6 +106,21 @@ def restart_idle_phase(topology: Topology, state: ClusterState) -> Phase | None:
         require_upgrade_path(topology, node, state.nodes[node].view)
     steps = tuple(_restart_step(topology, n, state) for n in nodes)
     return Phase("restart", steps, Until.STARTED, START_LIMIT) if steps else None
+
+
+def after_idle_upgrades(state: ClusterState, restarts: Phase | None) -> ClusterState:
+    """The state that moves of slots are planned on. `restarts` is the `restart_idle_phase`, which comes before them.
+
+    A spare that has missed an upgrade is expected back with the newest engine that runs. The next plan checks that.
+    """
+    nodes = dict(state.nodes)
+    for seat in state.upgraded.intersection(step.node for step in steps_of([restarts])):
+        view = nodes[seat].view
+        for other in state.views.values():
+            if not can_copy(view, other):
+                view = replace(view, product=other.product, version=other.version)
+        nodes[seat] = replace(nodes[seat], view=view)
+    return replace(state, nodes=nodes)
 
 
 def upgrade_first_phases(
