@@ -278,6 +278,8 @@ class Judge:
                 self.excuse("users-stay")
             elif code == "newer-files-aside" and self._has_lost_a_primary:
                 self.excuse("writes-aside")
+            elif code == "keys-missing" and self.excused["only-snapshots"]:
+                self.excuse("only-snapshots")  # the warning is true
             elif code == "domain-shared" and may_share_zone:
                 self.excuse("replicas-stay")
             elif code not in self.site.warnings or not self.site.warnings[code](spec):
