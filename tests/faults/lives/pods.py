@@ -128,7 +128,8 @@ class PodSite(Site):
         findings = []
         for name, message in re.findall(r"^\[([a-z-]+)\] (.*)", status.get("warnings", ""), re.MULTILINE):
             findings.append({"severity": "warning", "code": name, "message": message})
-        run = {"changed": bool(changes) and not code, "host_changes": [], "steps": [log[-1000:]], "warnings": []}
+        steps = status["changes"].splitlines() if changes else []  # otherwise they are those of an earlier deploy
+        run = {"changed": bool(changes) and not code, "host_changes": [], "steps": steps, "warnings": []}
         run["error"] = f"{status['message']}\nhint: {status['hint']}" if code else None
         return Outcome(code, stderr=log, report={"run": run, "findings": findings})
 
