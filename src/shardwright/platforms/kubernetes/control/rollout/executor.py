@@ -208,15 +208,13 @@ class RolloutRun:
 
     def end_surplus(self, emptied: Collection[str]) -> None:
         """End the surplus pods before the proof, if these are all of them. Otherwise one may still have data."""
-        api, spec = self.writer.api, self.writer.spec
-        members = pod_names(spec.name, self.rollout.blueprint.members)
-        if not self.is_written or not {*members}.issubset((*declared_names(spec), *emptied)):
-            return
-        self._scale_down()
-        # Until a pod is marked as deleted, its kubelet would start its server again.
-        for _ in Wait(self.writer.clock, DELETION_LIMIT, pause=0.1):
-            if all(pod.leaving for name, pod in read_pods(api, spec.name).items() if name in emptied):
-                return
+        if self.is_written and self._surplus_pods.issubset(emptied):
+            self._scale_down()
+
+    @property
+    def _surplus_pods(self) -> set[str]:
+        spec = self.writer.spec
+        return {*pod_names(spec.name, self.rollout.blueprint.members)}.difference(declared_names(spec))
 
     def finish(self, report: Report) -> None:
         """After the proof: write the final objects, and delete the surplus ones. Volumes stay."""
@@ -241,6 +239,11 @@ class RolloutRun:
         self.writer.update(one for one in blueprint.final if one.kind == "StatefulSet" and one not in blueprint.first)
         self.writer.note(label_unused(api, read_claims(api, spec), declared_names(spec), add=True))
         self._delete_surplus("StatefulSet")
+        if surplus := self._surplus_pods:
+            # Until a pod is marked as deleted, its kubelet would start its containers again, so they need their Secrets.
+            for _ in Wait(self.writer.clock, DELETION_LIMIT, pause=0.1):
+                if all(pod.leaving for name, pod in read_pods(api, spec.name).items() if name in surplus):
+                    return
 
     def _delete_surplus(self, kind: str) -> None:
         wanted = {one.name for one in self.rollout.blueprint.final if one.kind == kind}
@@ -259,6 +262,8 @@ class RolloutRun:
             has_keys_of_others = name == of_servers and keys != {SHARED}
             if name not in surplus or has_keys_of_others:
                 continue
-            volumes = [one for pod in read_objects(api, "Pod", spec.name) for one in pod["spec"].get("volumes", ())]
+            # A pod that is being deleted keeps its files, and starts no container again.
+            pods = [pod for pod in read_objects(api, "Pod", spec.name) if "deletionTimestamp" not in pod["metadata"]]
+            volumes = [one for pod in pods for one in pod["spec"].get("volumes", ())]
             if not any(volume.get("secret", {}).get("secretName") == name for volume in volumes):
                 self.writer.delete("Secret", name)
