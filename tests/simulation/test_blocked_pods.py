@@ -9,7 +9,7 @@ import pytest
 from tests.kit.fake_kubernetes.api import merged
 from tests.kit.fake_kubernetes.controllers import WITHOUT_SHELL
 from tests.kit.fake_kubernetes.judge import end_faults, judging_each_moment
-from tests.kit.fake_kubernetes.operations import IMAGE, MORE_MEMORY, ORPHAN, PASSWORD, UNDATED, with_all_parts
+from tests.kit.fake_kubernetes.operations import IMAGE, MORE_MEMORY, ORPHAN, PASSWORD, with_all_parts
 from tests.kit.fake_kubernetes.runs import MODES, deployed
 from tests.kit.fake_kubernetes.servers import SENTINEL_POD
 
@@ -176,7 +176,7 @@ def repaired_beside(edit, obstacles, mode, damage):
     deployment = deployed(mode, with_all_parts(mode) if any(one.all_parts for one in obstacles) else None)
     before = contents(deployment)
     tries_image = any(one.code == "image-unusable" for one in obstacles)
-    allowed = (*UNDATED, "restarts-without-replica") if tries_image else UNDATED
+    allowed = ("restarts-without-replica",) if tries_image else ()
     damage(deployment)
     judging_each_moment(deployment)
     for _ in range(2):  # a new pod is a reason for another run
@@ -245,9 +245,7 @@ def test_a_new_mode_with_a_mistyped_image_adds_only_the_logins_of_the_members(na
     before = contents(deployment)
     node_and_service(deployment)
     with pytest.raises(ShardwrightError, match="image-unusable"):
-        deployment.reconcile(
-            OBSTACLES[name].edit | OBSTACLES["mistyped-image"].edit, (*UNDATED, "restarts-without-replica")
-        )
+        deployment.reconcile(OBSTACLES[name].edit | OBSTACLES["mistyped-image"].edit, ("restarts-without-replica",))
     after = contents(deployment)
     old, new = (b64decode(one.pop(("Secret", "cache"))["server.conf"]).decode().splitlines() for one in (before, after))
     assert after == before
@@ -275,7 +273,7 @@ def test_repairs_go_on_without_the_secret_of_the_password(deleted, tmp_path):
         for _ in range(2):
             with pytest.raises(ShardwrightError, match="password-missing") as refusal:
                 inputs.load()
-            repair_as_deployed(inputs.load_deployed, UNDATED, no_progress, (), refusal.value)
+            repair_as_deployed(inputs.load_deployed, (), no_progress, (), refusal.value)
             deployment.clock.sleep(15)
     assert contents(deployment) == before
     assert [*end_faults(deployment)] == []
@@ -288,7 +286,7 @@ def test_repairs_use_the_deployed_password_if_the_secret_of_the_new_one_is_rejec
     deployment.fault = lambda method, target: 422 if method == "PATCH" and "/secrets/cache?" in target else None
     for _ in range(2):
         with pytest.raises(ShardwrightError, match=r"kubernetes-refused.*/secrets/cache"):
-            deployment.reconcile({"security": {"password": {"env": "NEXT"}}}, UNDATED)
+            deployment.reconcile({"security": {"password": {"env": "NEXT"}}})
         deployment.clock.sleep(15)
     assert contents(deployment) == before
     assert [*end_faults(deployment)] == []
@@ -306,7 +304,7 @@ def test_a_stateful_set_that_is_copied_from_another_shard_keeps_the_values_of_th
     before = contents(deployment)
     whole_shard(deployment)
     with pytest.raises(ShardwrightError, match="upgrade-path"):
-        deployment.reconcile(OBSTACLES["older-engine"].edit, UNDATED)
+        deployment.reconcile(OBSTACLES["older-engine"].edit)
     assert contents(deployment) == before
 
 

@@ -1,7 +1,7 @@
 """The preview of a deploy that adds or replaces pods, compared with what the run then does to the servers."""
 
 import pytest
-from tests.kit.fake_kubernetes.operations import LARGER, PASSWORD, RESTARTS, UNDATED
+from tests.kit.fake_kubernetes.operations import LARGER, PASSWORD, RESTARTS
 from tests.kit.fake_kubernetes.runs import Deployment, deployed
 
 from shardwright.errors import ShardwrightError
@@ -53,10 +53,10 @@ def test_the_members_of_a_lost_node_take_the_copies_of_their_estimate(mode):
     lost = {name for name, pod in kubernetes.members.items() if pod["spec"]["nodeName"] == node}
     kubernetes.lose_node(node, fenced=True)
     deployment.clock.sleep(60)
-    preview = deployment.deploy(dry=True, allow=UNDATED).preview
+    preview = deployment.deploy(dry=True).preview
     assert preview.error is None
     assert copying(preview.estimate) == lost
-    assert deployment.deploy(allow=UNDATED).report.healthy
+    assert deployment.deploy().report.healthy
 
 
 def test_the_preview_and_the_run_ask_for_a_consent_before_the_first_write():

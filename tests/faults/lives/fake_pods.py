@@ -23,7 +23,6 @@ from tests.kit.fake_kubernetes.controllers import CLAIM, ENGINES, HOST, is_ready
 from tests.kit.fake_kubernetes.operations import EXPORTER, HAPROXY, ORPHAN
 from tests.kit.fake_kubernetes.runs import Deployment
 
-from shardwright.app.reconcile.consents import token_of
 from shardwright.app.reconcile.endpoints import Vitals
 from shardwright.app.reconcile.inputs import Inputs, identity_of
 from shardwright.app.reconcile.reconciler import ReconcileOptions, Reconciler
@@ -33,6 +32,8 @@ from shardwright.model.progress import no_progress
 IMAGES = {(product, version.rpartition(".")[0]): name for name, (product, version) in reversed(ENGINES.items())}
 LEASE = 90
 """Seconds after which the lock of a killed run has ended."""
+SETTLED = 10
+"""Seconds before a node is lost. Fake pods start at once, and a server's first seconds tell nothing about its peers."""
 
 
 class FakePods(InVirtualTime, PodSite):
@@ -47,7 +48,7 @@ class FakePods(InVirtualTime, PodSite):
             raise SystemExit("the fakes fit only the code of this checkout; play another release with --on hosts")
         super().__init__(directory)
         self.deployment = self.reconciler = None
-        self._log, self._has_lost_node = StringIO(), False
+        self._log = StringIO()
 
     @classmethod
     def takes(cls, edit, spec):
@@ -131,15 +132,8 @@ class FakePods(InVirtualTime, PodSite):
             )
         reconciler, before = self.reconciler, self.reconciler.vitals.changes
         reconciler._read()
-        allow, status = [*self.allow], reconciler._status
-        # The servers of a fake cluster don't remember when a lost one last answered, so the product has to ask.
-        if self._has_lost_node and self.deployment.mode == "cluster":
-            allow.append(
-                f"discards-writes@{token_of(reconciler.inputs.spec_version(), status.uid, status.tokens_used)}"
-            )
-        reconciler.options = replace(reconciler.options, allow=allow)
+        reconciler.options = replace(reconciler.options, allow=[*self.allow])
         reconciler._deploy(Reason.INPUTS)
-        self._has_lost_node &= not reconciler.vitals.ready
         return reconciler.vitals.changes - before
 
     def _write_log(self, text):
@@ -182,11 +176,11 @@ class FakePods(InVirtualTime, PodSite):
                 if name in api.objects[kind]:
                     api.delete(kind, name, ORPHAN)
         else:
+            self.sleep(SETTLED)
             name, ready = f"n{len(api.objects['Node']) + 1}", {"type": "Ready", "status": "True"}
             status = {"conditions": [ready | {"lastTransitionTime": api.now}]}
             api.put("Node", {"metadata": {"name": name, "labels": {HOST: name}}, "status": status})
             self.kubernetes.lose_node(self.kubernetes.members[pod]["spec"]["nodeName"], fenced=True)
-            self._has_lost_node = True
         yield
 
     def spoil(self, fault, place):

@@ -75,6 +75,7 @@ class FakeCluster:
         self.neighbours: dict[Seat, FakeServer] = {}
         self.files: Files = {}
         self.locked_by = ""
+        self.tells_time = False  # in INFO; where `time.time` is the real time, that would be a wrong clock
         self._places = 0
         self._instantly = instant.Instant(self)
         if isinstance(seats, int):

@@ -15,8 +15,8 @@ if TYPE_CHECKING:
     from .server import FakeServer
 
 _HOSTNAME = "cluster-announce-hostname"
-EPOCH_MS = 1_700_000_000_000
-"""The time that servers report at the virtual second 0."""
+EPOCH_MS = 1_893_456_000_000
+"""The time that servers report at the virtual second 0: the start of 2030, in UTC."""
 
 
 @lru_cache(maxsize=4096)
@@ -123,6 +123,7 @@ def _server(s: FakeServer) -> dict[str, object]:
         "process_id": s.pid,
         "run_id": s.run_id,
         "tcp_port": s.endpoint.port,
+        **({"server_time_usec": _ms(s.clock.now()) * 1000} if s.cluster.tells_time else {}),
         "uptime_in_seconds": uptime,
         "config_file": "/etc/fake.conf",
     }

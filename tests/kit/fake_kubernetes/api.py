@@ -11,12 +11,13 @@ from typing import NamedTuple
 from urllib.parse import parse_qsl, urlsplit
 
 from tests.kit.fake_cluster.clock import VirtualClock
+from tests.kit.fake_cluster.reports import EPOCH_MS
 
 from shardwright.platforms.kubernetes.control.client.api import COLLECTIONS
 from shardwright.spec.text.yaml_lines import load_own
 
 NAMESPACE = "pods"
-EPOCH = datetime(2030, 1, 1, tzinfo=UTC).timestamp()
+EPOCH = EPOCH_MS / 1000
 """The time at which the virtual clock starts."""
 _KINDS = {f"{kind.lower()}s": kind for kind in COLLECTIONS}
 _KINDS |= {"networkpolicies": "NetworkPolicy", "storageclasses": "StorageClass"}

@@ -14,8 +14,6 @@ from shardwright.errors import ShardwrightError
 from shardwright.model.run import Command
 
 RESTARTS = ("restarts-without-replica",)
-UNDATED = ("discards-writes",)
-"""The nodes of a fake cluster don't tell when a lost one last answered."""
 IMAGE = {"kubernetes": {"image": "valkey/valkey:9.1"}}
 LIVE = {"settings": {"timeout": 300}}
 MORE_MEMORY = {"kubernetes": {"resources": {"limits": {"memory": "4Gi"}}}, "settings": {"maxmemory": "2400mb"}}
@@ -98,7 +96,7 @@ OPERATIONS = {
     "deleted objects": Operation(Deployment.deploy, _without("Service", "ConfigMap", "StatefulSet")),
     "down pod": Operation(lambda one: one.deploy({"kubernetes": {"labels": {"team": "shop"}}}), _with_down_pod),
     "skipped pod": Operation(lambda one: one.deploy(LIVE, allow=("skips-down-members",)), _with_down_pod, _REPLICATED),
-    "lost node": Operation(lambda one: one.reconcile(allow=UNDATED), _with_lost_node, _REPLICATED),
+    "lost node": Operation(lambda one: one.reconcile(), _with_lost_node, _REPLICATED),
     "restart": Operation(lambda one: one.run(Command.RESTART, allow=RESTARTS)),
     "stop and start": Operation(_stop_and_start),
     "remove and deploy": Operation(_remove_and_deploy),

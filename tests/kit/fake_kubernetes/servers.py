@@ -28,6 +28,7 @@ class ClusterServers(FakeHosts):
 
     def __init__(self) -> None:
         self.cluster = FakeCluster(0)
+        self.cluster.tells_time = True  # a deploy dates the last answer of a lost member by it
         Hosts.__init__(self, self.cluster.clock, {}, self.cluster.files)
 
     def processes_of(self, pod: str) -> dict:

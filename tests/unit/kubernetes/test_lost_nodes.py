@@ -149,6 +149,7 @@ GIVEN_UP, RELEASED = [f"data-{LOST}", LOST], [LOST]
     ("survey", "link_age", "deleted", "words"),
     [
         (shard(), 110, GIVEN_UP, ""),
+        (shard(position=Position(blank=True)), 110, GIVEN_UP, ""),
         (shard(elected=False), None, GIVEN_UP, ""),
         (shard(absence=Absence(100, followed=KEEPER)), None, GIVEN_UP, ""),
         (shard(), 160, RELEASED, "discards-writes: .* the link of cache-shard-1-1 broke"),
@@ -240,6 +241,8 @@ def test_the_consent_gives_up_the_writes_of_a_survivor_that_was_behind(there, mo
         (shard(elected=False, position=None), True, "no running member"),
         (shard(elected=False, running=False, answers=False), True, "no running member"),
         (shard(uptime=50, start=Start(0, None)), True, "may have started without the data"),
+        (shard(uptime=50, position=Position(blank=True)), True, "may have started without the data"),
+        (shard(absence=None, position=Position(blank=True)), True, "may have started without the data"),
         (shard(), False, "no other node can take its pod"),
     ],
 )
