@@ -151,10 +151,13 @@ class Supervisor(Protocol):
         """
         ...
 
-    def retire_files(self, nodes: Collection[Seat]) -> None:
+    def retire_files(self, nodes: Collection[Seat]) -> Mapping[Seat, str]:
         """Move the data files of these servers away, which run without persistence and are about to restart.
 
-        The files stay if `cluster.yml` has persistence, or if a restore is unfinished. A failure is not reported.
+        The files stay if `cluster.yml` has persistence, or if a restore is unfinished.
+
+        Returns:
+            The servers whose files could not be moved, with the reason.
         """
         ...
 

@@ -83,8 +83,9 @@ class FakeSupervisor:
         """See `ports.Supervisor.last_words`. Empty, because fake servers have no log."""
         return ""
 
-    def retire_files(self, nodes) -> None:
+    def retire_files(self, nodes) -> dict:
         """The files stay: only lives judge what a cache loads."""
+        return {}
 
     def withdraw(self, nodes) -> None:
         """Nothing stands between these servers and their clients."""

@@ -232,12 +232,13 @@ class FakeSite(HostsInTurn):
                 failures[seat] = error.message
         return failures
 
-    def retire_files(self, seats: Collection[Seat]) -> None:
+    def retire_files(self, seats: Collection[Seat]) -> dict[Seat, str]:
         def moves(host: HostInspection) -> Sequence[Change]:
             return [Change(Stage.FILES, *move) for move in before_restart(*host.blueprint_and_state, seats)]
 
         self.look()
         self.change("Retire old data files", moves)
+        return {}
 
     def withdraw(self, seats: Collection[Seat]) -> None:
         """Nothing stands between these servers and their clients."""

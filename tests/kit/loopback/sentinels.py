@@ -150,8 +150,9 @@ class Machine:
         log = self.directory / str(self._port(node)) / "log"
         return log.read_text(errors="replace").strip().rpartition("\n")[2]
 
-    def retire_files(self, nodes) -> None:
+    def retire_files(self, nodes) -> dict:
         """The files stay: only lives judge what a cache loads."""
+        return {}
 
     def withdraw(self, nodes) -> None:
         """Nothing stands between these servers and their clients."""

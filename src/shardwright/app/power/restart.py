@@ -198,9 +198,9 @@ class _Asked:
         """See `ports.Supervisor.restart`."""
         return self.supervisor.restart(nodes)
 
-    def retire_files(self, nodes: Collection[Seat]) -> None:
+    def retire_files(self, nodes: Collection[Seat]) -> Mapping[Seat, str]:
         """See `ports.Supervisor.retire_files`."""
-        self.supervisor.retire_files(nodes)
+        return self.supervisor.retire_files(nodes)
 
     def take_over(self, node: Seat, files: OldFiles) -> str:
         """See `ports.Supervisor.take_over`."""

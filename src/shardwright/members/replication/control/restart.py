@@ -36,10 +36,10 @@ def restart(
             hint = "remove the cause, then run the same command again: it continues with this server"
             raise ApplyError("takeover-failed", text, hint=hint)
     ours = [step.node for step in steps if not step.takes_over]
+    if caches := [seat for seat in ours if seat in servers and _would_load_old_files(servers[seat])]:
+        _retire_files(caches, supervisor)
     replicas = [seat for seat in ours if seat in servers and _saves_in_vain(servers[seat])]
     _set_last_save(replicas, NO_LAST_SAVE.value, context.transport)
-    if caches := [seat for seat in ours if seat in servers and _would_load_old_files(servers[seat])]:
-        supervisor.retire_files(caches)
     failed = supervisor.restart(ours) if ours else {}
     if not failed:
         return
@@ -51,6 +51,19 @@ def restart(
         hint="fix what the server reports, then run the same command again: it continues with these servers. "
         f"To read more:  {LOGS_LINE} {next(iter(failed))}",
     )
+
+
+def _retire_files(caches: Sequence[Seat], supervisor: Supervisor) -> None:
+    """After a failure, the servers keep running with their keys."""
+    if failed := supervisor.retire_files(caches):
+        lines = "\n".join(f"- {seat}: {reason}" for seat, reason in failed.items())
+        raise ApplyError(
+            "restart-failed",
+            "these servers were not restarted, because their old data files could not be moved away. "
+            f"They would load them, and serve deleted keys:\n{lines}",
+            hint="remove the cause, or delete dump.rdb and appendonlydir in their data directories. "
+            "Then run the same command again: it continues with these servers",
+        )
 
 
 def _would_load_old_files(server: ObservedServer) -> bool:

@@ -6,7 +6,6 @@ It needs the state of each host. It takes that from the run, or reads it itself 
 from __future__ import annotations
 
 from collections.abc import Callable, Collection, Mapping, Sequence
-from contextlib import suppress
 from dataclasses import replace
 from functools import cache
 from typing import NamedTuple
@@ -89,17 +88,21 @@ class HostsSupervisor:
         failed = run_parallel(lambda job: self._restart(*job), jobs)
         return {i.spoken_to: why for (_, there), why in zip(jobs, failed, strict=True) if why for i in there}
 
-    def retire_files(self, nodes: Collection[Seat]) -> None:
+    def retire_files(self, nodes: Collection[Seat]) -> Mapping[Seat, str]:
         """See `ports.Supervisor.retire_files`."""
+        try:
+            looks = self._looks()
+        except ShardwrightError as error:
+            return dict.fromkeys(nodes, error.message)
 
-        def retire(look: ObservedHost) -> None:
-            moves = retired_files.before_restart(look.blueprint, look.state, nodes)
-            if changes := [Change(Stage.FILES, *move) for move in moves]:
-                script = restarts.restart_script(look.blueprint, look.state, changes)
-                self._shell.change(look.host, script, seconds=restarts.SECONDS)
+        def retire(look: ObservedHost) -> dict[Seat, str]:
+            failures = {}
+            for text, move in retired_files.before_restart(look.blueprint, look.state, nodes):
+                if why := self._change(look, (Change(Stage.FILES, text, move),)):
+                    failures[move.instance.spoken_to] = why
+            return failures
 
-        with suppress(ShardwrightError):  # the restart reports a host that does not answer
-            run_parallel(retire, self._looks())
+        return {seat: why for failures in run_parallel(retire, looks) for seat, why in failures.items()}
 
     def take_over(self, node: Seat, files: OldFiles) -> str:
         """See `ports.Supervisor.take_over`."""
@@ -130,7 +133,10 @@ class HostsSupervisor:
 
     def _stop(self, look: ObservedHost, instances: Sequence[Instance]) -> str:
         """Why the stop failed; empty if it succeeded."""
-        changes = (stop_change(look.blueprint, instances),)
+        return self._change(look, (stop_change(look.blueprint, instances),))
+
+    def _change(self, look: ObservedHost, changes: Sequence[Change]) -> str:
+        """Make these changes in one script. Returns why it failed; empty if it succeeded."""
         script = restarts.restart_script(look.blueprint, look.state, changes)
         try:
             return restarts.restart_failure(self._shell.change(look.host, script, seconds=restarts.SECONDS), changes)
@@ -161,12 +167,7 @@ class HostsSupervisor:
         # A deploy has checked the host. `apply` has not, and a restart writes the server's new file, too.
         if not self._takes_over and (refusal := restarts.restart_refusal(look.blueprint, look.state)):
             return f"[{refusal.code}] {refusal.message}; hint: {refusal.hint}"
-        found = restarts.restart_changes(look.blueprint, look.state, instances)
-        script = restarts.restart_script(look.blueprint, look.state, found)
-        try:
-            return restarts.restart_failure(self._shell.change(look.host, script, seconds=restarts.SECONDS), found)
-        except ObservationError as error:
-            return error.message
+        return self._change(look, restarts.restart_changes(look.blueprint, look.state, instances))
 
 
 def observe_hosts(

@@ -180,12 +180,15 @@ class PodSupervisor:
         members = [pods[seat.name] for seat in declared_seats(self.spec) if seat.name in pods]
         return [pod.name for pod in members if pod.leaving and pod.ready]
 
-    def retire_files(self, nodes: Collection[Seat]) -> None:
+    def retire_files(self, nodes: Collection[Seat]) -> Mapping[Seat, str]:
         """See `ports.Supervisor.retire_files`."""
         if self.spec.persistence.uses_disk or is_closed(self.api, self.spec.name):
-            return
-        for seat in nodes:
-            retire_in_pod(self.api, self.spec, seat.name)
+            return {}
+        if pods_of(self.spec).empty_dir:  # the files end with the pod
+            return {}
+        # The right to exec is optional. If a denial counted, even a pod that has no files could never restart.
+        reasons = {seat: retire_in_pod(self.api, self.spec, seat.name, ignores_denial=True) for seat in nodes}
+        return {seat: why for seat, why in reasons.items() if why}
 
     def take_over(self, node: Seat, files: OldFiles) -> str:  # noqa: ARG002
         """See `ports.Supervisor.take_over`. No plan asks for it: `started` gives no pod an `old_runner`."""
