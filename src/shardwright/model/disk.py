@@ -112,6 +112,7 @@ class Disk:
         failed_replicas: see `FailedReplica`.
         replaced: the directories of `aside` with the files of a primary that was replaced while it was cut off.
         missed: whether it is unknown although the run has tried to mount and read it, as its copy may have to lead.
+        still_persists: whether its configuration has persistence, although `cluster.yml` describes a plain cache.
     """
 
     unknown: str = ""
@@ -133,6 +134,7 @@ class Disk:
     failed_replicas: tuple[FailedReplica, ...] = ()
     replaced: frozenset[str] = frozenset()
     missed: bool = False
+    still_persists: bool = False
 
 
 NOT_LOOKED_AT = Disk(unknown="its disk was not checked")

@@ -41,6 +41,7 @@ TRAITS = {
     "reached": {"running": True},
     "off": {"unknown": "fenced", "fenced": True},
     "unmounted": {"unknown": "not mounted", "pending": True},
+    "persists": {"still_persists": True},
     "late": {"unknown": "FailedScheduling", "missed": True},
 }
 DEAD_HOST = ObservationError("host-unreachable", "a host does not answer", hint="bring it back")
@@ -100,6 +101,7 @@ USUAL = {
     "until the shard is given up": Row("damaged, empty", "loses-shard", does="aside a |"),
     "a restore also takes the identity": Row("damaged, empty", "loses-shard restores", does="aside a+identity |"),
     "a cache ignores its files": Row("old, new", "cache"),
+    "but not while it has persistence": Row("old waits persists, new persists", "cache", does="aside a | promote b"),
 }
 AFTER_AN_OBSTACLE = {
     "a shard that is served": Row("new runs, silent", "votes", DEAD_HOST),

@@ -26,6 +26,7 @@ from shardwright.platforms.hosts.state.data_directories import unreadable_disk
 from shardwright.platforms.hosts.state.running_instances import is_running
 from shardwright.platforms.survey_script import CHECK_SECONDS, DiskVerb, disk_command
 from shardwright.rendering import render
+from shardwright.server.appendonly import saves_nothing
 from shardwright.server.disk_facts import parse_disk
 from shardwright.spec.model import HostSpec
 
@@ -71,7 +72,9 @@ def _read_host(access: HostAccess, host: HostInspection, stopped: Collection[Sea
     for one in present:
         lines = _lines_of(one, output.lines)
         disk = parse_disk(lines, one.data, sent=sent, received=received) or Disk(unknown=f"{one.data} can't be read")
-        disks[one.seat] = replace(disk, running=is_running(one, state, blueprint.manager))
+        config = state.config_of(one.name)
+        persists = access.spec.is_plain_cache and bool(config) and not saves_nothing(config)
+        disks[one.seat] = replace(disk, running=is_running(one, state, blueprint.manager), still_persists=persists)
     return disks
 
 

@@ -30,12 +30,13 @@ from shardwright.platforms.kubernetes.control.nodes.label_nodes import unlabelle
 from shardwright.platforms.kubernetes.control.platform import KubernetesPlatform
 from shardwright.platforms.kubernetes.control.pods.watch_pods import read_pods
 from shardwright.platforms.kubernetes.control.storage.disk_pods import DiskPods, end_disk_pods
-from shardwright.platforms.kubernetes.control.storage.volumes import read_claims
+from shardwright.platforms.kubernetes.control.storage.volumes import read_claims, read_configuration
 from shardwright.platforms.kubernetes.disk_pod import MarkVerb, data_directory, volume_script
 from shardwright.platforms.kubernetes.pod_names import pods_of, set_of
 from shardwright.platforms.kubernetes.pods import PodState
 from shardwright.platforms.kubernetes.volumes import pods_with_data
 from shardwright.platforms.survey_script import CHECK_SECONDS, DiskVerb
+from shardwright.server.appendonly import saves_nothing
 from shardwright.server.disk_facts import parse_disk
 from shardwright.server.replies import printable
 from shardwright.waiting import Wait
@@ -74,10 +75,18 @@ class Volumes:
         self.has_data.clear()
         try:
             disks = self._read([seat.name for seat in seats], {seat.name for seat in stopped})
+            persists = self._still_persists()
         except ShardwrightError as error:
             return dict.fromkeys(seats, Disk(unknown=error.message))
         self.has_data |= {name: disk.position is not None for name, disk in disks.items() if not disk.unknown}
-        return {seat: disks[seat.name] for seat in seats}
+        return {seat: replace(disks[seat.name], still_persists=persists) for seat in seats}
+
+    def _still_persists(self) -> bool:
+        """See `Disk.still_persists`."""
+        if not self.platform.spec.is_plain_cache:
+            return False
+        configuration = read_configuration(self.platform.api, self.platform.spec)
+        return bool(configuration) and not saves_nothing(configuration)
 
     def set_aside(self, names: Collection[str], *, with_identity: bool = False) -> None:
         """See `Site.set_aside`. Kubernetes starts a server again unless its StatefulSet is stopped."""

@@ -157,8 +157,13 @@ def recover(shard: ShardSurvey, chosen: Collection[str] = ()) -> Recovery:
 
 
 def recover_cache(shard: ShardSurvey, chosen: Collection[str] = ()) -> Recovery:
-    """Like `recover`, for servers that load no files. If no member has a copy in memory, the primary starts empty."""
-    primary, *replicas = (one if one.running else replace(one, position=None, damage="") for one in shard.members)
+    """Like `recover`, for servers that load no files. If no member has a copy, the primary starts empty.
+
+    A stopped member that `still_persists` starts with its old settings, so its files count.
+    """
+    primary, *replicas = (
+        one if one.running or one.still_persists else replace(one, position=None, damage="") for one in shard.members
+    )
     recovery = recover(replace(shard, primary=primary, replicas=tuple(replicas)), chosen)
     if recovery.leader or recovery.rivals or primary.unknown or shard.orphaned:
         return recovery

@@ -82,6 +82,7 @@ class Member:
         waiting: why its guard keeps it down; empty if it does not.
         replaced: see `Disk.replaced`.
         missed: see `Disk.missed`.
+        still_persists: see `Disk.still_persists`.
     """
 
     name: str
@@ -108,6 +109,7 @@ class Member:
     waiting: str = ""
     replaced: frozenset[str] = frozenset()
     missed: bool = False
+    still_persists: bool = False
 
 
 @dataclass(frozen=True, slots=True)
@@ -169,6 +171,7 @@ def member_at(seat: Seat, answer: ServerAnswer | Silence, disk: Disk) -> Member:
         reported=disk.reported,
         newer=disk.newer,
         replaced=disk.replaced,
+        still_persists=disk.still_persists,
     )
     if isinstance(answer, ServerAnswer):
         loaded = None if answer.replicated else disk.start or disk.replica_start
