@@ -21,8 +21,9 @@ from shardwright.engines.settings import setting_faults
 from shardwright.engines.values import bytes_of
 from shardwright.model.seat import Seat
 from shardwright.model.wire import Command
-from shardwright.server.appendonly import SWITCHING
+from shardwright.server.appendonly import SWITCHING, saves_nothing
 from shardwright.server.config_lines import values_of
+from shardwright.server.last_save import ON_EXIT
 from shardwright.server.modules import is_module_setting
 
 BUS_ENCRYPTION = "tls-cluster"
@@ -38,6 +39,8 @@ _ADDED = "# pending:"
 """Lists pending settings that have no old line. If the edit is undone, the server that tried them must lose them."""
 _NAMED_LOGIN = "masteruser default"
 """A primary that has no password yet refuses a password alone, but takes any beside a user name."""
+_ASSUMED_SAVE = "save 3600 1 300 100 60 10000"
+"""The engine's default stands in for the save points of a removed server."""
 _SWITCHES = ("appendonly", "loadmodule", "port", "tls-port", "tls-auth-clients", "bind", "unixsocket")
 """Changes of these need a check, too, but the files must have them before the servers."""
 
@@ -138,6 +141,9 @@ class FileChange:
         default = directive.default or ""
         if name in ("maxmemory", "maxclients") and _is_raised(_value(old, default), _value(new, default)):
             return False
+        # Without the old line, the guard would take the snapshot of the last exit for an old one.
+        if name == ON_EXIT and "save" in _value(old).lower().split() and saves_nothing(self.wanted):
+            return True
         may_lose_keys = bool(new) and effect_of(name) in (Effect.MEMORY, Effect.DURABILITY)
         return self.running or may_lose_keys
 
@@ -186,11 +192,21 @@ def eviction_limit(text: str) -> int:
     return bytes_of(values.get("maxmemory", "0")) or 0
 
 
-def assumed_file(wanted: str, old_limit: int) -> str:
-    """`FileChange.before` for data of which only the `eviction_limit` is left. If that falls, evictions are pending."""
-    if _is_raised(str(old_limit), str(eviction_limit(wanted))):
-        return ""
-    return "\n".join(line for line in wanted.splitlines() if not line.lower().startswith("maxmemory-policy "))
+def assumed_file(wanted: str, old_limit: int, *, had_snapshots: bool = False) -> str:
+    """`FileChange.before` for data whose configuration is gone; empty if a server may start with `wanted`.
+
+    Args:
+        wanted: the text that the file should get.
+        old_limit: the `eviction_limit` of the former file. If it falls, evictions are pending.
+        had_snapshots: whether the data is in a snapshot. Then the end of persistence is pending: the guard of a cache
+            would take that snapshot for an old one.
+    """
+    lines = wanted.splitlines()
+    if not _is_raised(str(old_limit), str(eviction_limit(wanted))):
+        lines = [line for line in lines if not line.lower().startswith("maxmemory-policy ")]
+    if had_snapshots and saves_nothing(wanted):
+        lines = [_ASSUMED_SAVE if line.startswith("save ") else line for line in lines]
+    return "" if lines == wanted.splitlines() else "\n".join(lines)
 
 
 def has_switch(before: str, wanted: str) -> bool:

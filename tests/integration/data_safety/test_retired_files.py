@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import time
 from dataclasses import dataclass
+from pathlib import Path
 
 import pytest
 import redis
@@ -130,3 +131,31 @@ def test_a_removed_aof_is_loaded_whatever_the_spec_says_now(made: Local, mode: s
     assert servers.keys() == [*KEYS]
     servers.deploy(after, *CONSENT)
     assert servers.keys() == [*KEYS]
+
+
+@long
+@pytest.mark.parametrize(("mode", "verb"), [("standalone", "remove"), ("cluster", "remove"), ("cluster", "stop")])
+def test_current_snapshots_are_loaded_whatever_the_spec_says_now(made: Local, mode: str, verb: str) -> None:
+    servers = Servers(made, mode)
+    servers.fill(SNAPSHOTS)
+    servers.client().delete("deleted")
+    servers.client().set("later", "new")
+    servers.run(verb, "--allow", "stops-servers")
+    assert "shortens-durability" in servers.deploy(NOTHING, code=4)
+    assert servers.keys() == ["kept", "later"]
+    servers.deploy(NOTHING, *CONSENT)
+    assert servers.keys() == ["kept", "later"]
+
+
+def test_a_cache_keeps_running_if_its_snapshot_cannot_be_moved(made: Local) -> None:
+    servers = Servers(made, "standalone")
+    servers.fill(NOTHING)
+    servers.client().delete("deleted")
+    obstacle = Path(servers.client().config_get("dir")["dir"]) / "retired"
+    obstacle.touch()
+    restart = ("restart", "--allow", "restarts-without-replica,restart-loses-keys")
+    assert "restart-failed" in servers.run(*restart, code=5)
+    assert servers.keys() == ["kept"]
+    obstacle.unlink()
+    servers.run(*restart)
+    assert servers.keys() == []

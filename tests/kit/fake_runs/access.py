@@ -139,12 +139,16 @@ def _remove(hosts: Hosts, blueprint: Blueprint, function: str, *names: str) -> N
     elif function == "drop_data":
         hosts.processes[seats[0]].forget_everything()
         hosts.marked.remove(seats[0])
+        hosts.limits.pop(seats[0], None)
+    elif function == "note_limits":
+        limits = dict(name.rsplit("=", 1) for name in names[1:])
+        hosts.limits |= {one.seat: int(limits[one.data]) for one in blueprint.servers if one.data in limits}
     elif function in ("drop_cas", "drop_certificates"):
         paths = [*names, *(path for _, path in hosts.other_files if path.endswith(".crt"))]
     elif function == "drop_version":
         hosts.unused[host].remove(names[1])
     else:
-        assert function in ("note_limits", "drop_folders"), f"fake hosts have no {function}"
+        assert function == "drop_folders", f"fake hosts have no {function}"
     for path in paths:
         hosts.other_files.pop((host, path), None)
 
@@ -164,6 +168,7 @@ def _state(hosts: Hosts, blueprint: Blueprint) -> HostState:
     active = [*running, *(one for one in installed if one.spoken_to in hosts.waiting)]
     servers = {one.name: hosts.processes[one.seat] for one in blueprint.servers}
     configs = {one.name: hosts.files[one.spoken_to] for one in installed}
+    removed = [one for one in blueprint.servers if one not in installed and one.seat in hosts.limits]
     product, version = hosts.programs.get(blueprint.host, ("", ""))
     return HostState(
         uid=0,
@@ -173,6 +178,7 @@ def _state(hosts: Hosts, blueprint: Blueprint) -> HostState:
         data=tuple((name, _data(one)) for name, one in servers.items()),
         appendonly=tuple((name, lines_of(text).get("appendonly", "")) for name, text in configs.items()),
         config_lines=tuple(configs.items()),
+        eviction_limits=tuple((one.name, hosts.limits[one.seat]) for one in removed),
         restoring=tuple(name for name, text in configs.items() if "\nrequirepass restoring-" in text),
         adopted=tuple(one.endpoint.port for one in installed),
         sentinel_ports=tuple(one.endpoint.port for one in installed if one not in blueprint.servers),

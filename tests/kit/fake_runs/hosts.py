@@ -40,6 +40,7 @@ class Hosts(ABC):
         waiting: the servers that their guard keeps down.
         crashed: the processes that have not ended in order.
         marked: those that have a data directory.
+        limits: the eviction limits that a removal has noted beside the data.
         is_surveyed: see `Edit.surveyed`.
         boots: how often each host has rebooted.
         notes: what `reboot` keeps on the hosts.
@@ -56,6 +57,7 @@ class Hosts(ABC):
         self.waiting: set[Seat] = set()
         self.crashed: set[Seat] = set()
         self.marked: set[Seat] = set()
+        self.limits: dict[Seat, int] = {}
         self.is_surveyed = False
         self.boots: dict[str, int] = {}
         self.notes: dict[str, Note] = {}

@@ -3,6 +3,7 @@
 import pytest
 
 from shardwright.engines import Version, engine_of
+from shardwright.server.appendonly import saves_nothing
 from shardwright.server.pending_settings import VETTED, FileChange, added_settings, assumed_file
 
 
@@ -63,3 +64,17 @@ def test_data_without_a_file_meets_no_lower_limit_for_evictions(old_limit, new, 
     edit = FileChange(assumed_file(wanted, old_limit), wanted, engine_of("valkey"), Version(8, 1), running=False)
     assert ("allkeys-lru" in edit.text()) == evicts
     assert f"maxmemory {new}" in edit.text()
+
+
+CACHE = 'appendonly no\nsave ""\n'
+
+
+@pytest.mark.parametrize(
+    "before",
+    [assumed_file(CACHE, 0, had_snapshots=True), f"{CACHE}shutdown-on-sigterm save\n"],
+    ids=["removed", "saved-on-exit"],
+)
+def test_a_stopped_server_with_a_current_snapshot_does_not_start_as_a_cache(before):
+    edit = FileChange(before, CACHE, engine_of("valkey"), Version(8, 1), running=False)
+    assert not saves_nothing(edit.text())
+    assert edit.text(None) == CACHE

@@ -33,7 +33,7 @@ UNUSED = "shardwright/unused"
 APPENDONLY = "shardwright/appendonly"
 """The annotation in which a removal notes that setting, which says from which file the servers start."""
 EVICTS_FROM = "shardwright/evicts-from"
-"""The annotation with the eviction limit of a cluster that is removed."""
+"""The annotation with the eviction limit of a cluster that is removed, if it has saved its data."""
 _DEFAULT = ("storageclass.kubernetes.io/is-default-class", "storageclass.beta.kubernetes.io/is-default-class")
 
 
@@ -143,9 +143,13 @@ def file_before_removal(claims: Mapping[str, Object], wanted: str, *, has_direct
     """See `assumed_file`. Empty if no volume can have data. With `has_directories`, data outlasts its claim."""
     limits = noted_limits(claims)
     has_unnoted_volume = any(claim["spec"].get("volumeName") for name, claim in claims.items() if name not in limits)
-    if has_unnoted_volume or (has_directories and not limits):
-        return assumed_file(wanted, 0)  # any limit may be a lower one
-    return max((assumed_file(wanted, limit) for limit in limits.values()), default="")
+    if not (limits or has_unnoted_volume or has_directories):
+        return ""
+    # 0 is no limit, so any other is a lower one.
+    highest = 0 if has_unnoted_volume or 0 in limits.values() else max(limits.values(), default=0)
+    # The removal of a cache notes no limit.
+    had_snapshots = bool(limits) and noted_appendonly(claims) == "no"
+    return assumed_file(wanted, highest, had_snapshots=had_snapshots)
 
 
 def noted_limits(claims: Mapping[str, Object]) -> dict[str, int]:

@@ -109,16 +109,23 @@ def _edit_of(file: File, blueprint: Blueprint, state: HostState) -> FileChange |
     version = state.installed_version(engine.product) or VersionRange.parse(blueprint.engine.versions)
     before = state.config_of(server.name)
     if not before and (limit := _former_limit(server, blueprint, state)) is not None:
-        before = assumed_file(file.content, limit)
+        # A removal retires the files of a cache. So a snapshot that it has left is the data.
+        data = state.data_of(server.name)
+        had_snapshots = _is_removed(server, state) and bool(data.rdb) and not data.aof_manifest
+        before = assumed_file(file.content, limit, had_snapshots=had_snapshots)
     return FileChange(before, file.content, engine, version, is_running(server, state, blueprint.manager))
+
+
+def _is_removed(server: Instance, state: HostState) -> bool:
+    """Whether a removal has deleted the file of this server, and has left its data."""
+    # A removal deletes the guard's note of this server, too. With that note, an earlier removal's limit may be outdated.
+    return server.endpoint.port not in state.adopted and server.name in dict(state.eviction_limits)
 
 
 def _former_limit(server: Instance, blueprint: Blueprint, state: HostState) -> int | None:
     """The `eviction_limit` of a server whose file is gone; None if it has no data that could be evicted."""
-    # A removal deletes the guard's note of this server, too. With that note, an earlier removal's limit may be outdated.
-    noted = dict(state.eviction_limits)
-    if server.endpoint.port not in state.adopted and server.name in noted:
-        return noted[server.name]
+    if _is_removed(server, state):
+        return dict(state.eviction_limits)[server.name]
     if not state.data_of(server.name).held:
         return None
     if server.endpoint.port in state.adopted:

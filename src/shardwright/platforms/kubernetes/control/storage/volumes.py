@@ -14,7 +14,7 @@ from shardwright.platforms.kubernetes.pending_files import SHARED
 from shardwright.platforms.kubernetes.pruning import missing_protection
 from shardwright.platforms.kubernetes.volumes import APPENDONLY, EVICTS_FROM, UNUSED
 from shardwright.ports import Clock
-from shardwright.server.appendonly import appendonly_of
+from shardwright.server.appendonly import appendonly_of, saves_nothing
 from shardwright.server.pending_settings import eviction_limit
 from shardwright.spec.model import ClusterSpec
 from shardwright.waiting import Wait
@@ -76,12 +76,14 @@ def read_configuration(api: Api, spec: ClusterSpec) -> str:
 def note_eviction_limit(api: Api, spec: ClusterSpec) -> None:
     """Call this before the ConfigMap is deleted. Else the next deploy can't know that its servers would evict keys.
 
-    It notes `appendonly`, too: with another value, they would start from the wrong file.
+    It notes `appendonly`, too: with another value, they would start from the wrong file. A cache leaves no data, and
+    gets no limit. So the next deploy takes none of its snapshots for data.
     """
     configuration = read_configuration(api, spec)
     if not configuration:
         return
-    note = {EVICTS_FROM: str(eviction_limit(configuration)), APPENDONLY: appendonly_of(configuration)}
+    limit = None if saves_nothing(configuration) else str(eviction_limit(configuration))
+    note = {EVICTS_FROM: limit, APPENDONLY: appendonly_of(configuration)}
     api.run_parallel(lambda name: api.mark("PersistentVolumeClaim", name, annotations=note), read_claims(api, spec))
 
 
