@@ -9,11 +9,14 @@ from base64 import b64decode
 from collections.abc import Sequence
 from dataclasses import dataclass, field
 from datetime import datetime
+from functools import cache
 
 from tests.kit.fake_cluster.server import FakeServer
 from tests.kit.fake_kubernetes.api import EPOCH, NAMESPACE, FakeApi
 from tests.kit.fake_kubernetes.servers import SENTINEL_POD, ClusterServers, SentinelServers
 from tests.kit.pods.network_policies import Pod, connects
+
+from shardwright.engines import Version
 
 TICK, NOTICE = 0.5, 30.0
 HOST, SHARD = "kubernetes.io/hostname", "shardwright/shard"
@@ -407,9 +410,25 @@ def server_file(pod: str, files: dict[str, str], image: str) -> str:
     outer = re.findall(rf"^{pod} (\S+)", files.get(f"{CONFIG}/outside", ""), re.MULTILINE)
     if "cluster-announce-hostname $HOSTNAME" in files[f"{CONFIG}/pod.sh"]:
         public = f"cluster-announce-hostname {pod}.{NAMESPACE}.svc\n{public}"
-    return (
-        public + files.get(f"{SECRET}/server.conf", "") + "".join(f"cluster-announce-hostname {at}\n" for at in outer)
-    )
+    text = public + files.get(f"{SECRET}/server.conf", "")
+    return _fit_rules(text, *ENGINES[image]) + "".join(f"cluster-announce-hostname {at}\n" for at in outer)
+
+
+@cache
+def _fit_rules(text: str, product: str, version: str) -> str:
+    """A file as `sh/fit_rules.sh` leaves it. The fakes load no modules, and have all commands of their version."""
+    major, minor = Version.parse(version).series
+    lacked: set[str] = set()
+    for kind, needed, rules in re.findall(r"^# only-(\S+) (\S+) (.*)", text, re.MULTILINE):
+        name, _, series = needed.partition("-")
+        is_too_new = kind == "since" and name == product and major * 100 + minor < int(series)
+        if is_too_new or kind == "with" or (kind == "without" and needed == product):
+            lacked.update(rules.split())
+
+    def without_lacked(line: re.Match) -> str:
+        return re.sub(r"[^ ()]+", lambda word: "" if word[0] in lacked else word[0], line[0])
+
+    return re.sub(r"^user .*", without_lacked, text, flags=re.MULTILINE)
 
 
 def is_ready(found: dict) -> bool:
