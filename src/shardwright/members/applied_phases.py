@@ -75,7 +75,7 @@ class PhaseRecord:
         self._rows += [(phase, set(phase.steps)) for phase in phases]
 
     def add(self, *steps: object) -> None:
-        """Record steps that no mode has planned."""
+        """Record steps that no mode has planned. This ends the `phases`, so within a deploy, use `extend`."""
         self.close()
         self._earlier.append(Phase("", steps))
 

@@ -5,7 +5,7 @@ Servers save by their own schedule. Until then, a power cut would take keys that
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterator
+from collections.abc import Collection, Iterable, Iterator
 
 from shardwright.app.data_safety.missing_keys import newest_record
 from shardwright.app.session import Session
@@ -14,7 +14,7 @@ from shardwright.members.replication.control.save_files import await_fsync, rewr
 from shardwright.members.run_context import RunContext
 from shardwright.model.backup import SaveSnapshot
 from shardwright.model.option_words import LOGS_LINE
-from shardwright.model.plan import Configure, Failover, Phase, RewriteAof, Until, steps_of
+from shardwright.model.plan import Configure, Failover, Phase, RewriteAof, Step, Until, steps_of
 from shardwright.model.progress import reporting
 from shardwright.model.report import Report
 from shardwright.model.run import Command
@@ -48,8 +48,9 @@ def save_moved_data(session: Session, context: RunContext, result: RunResult) ->
         sync_append_only_files(session, context, seats)
     elif seats:
         with reporting(session.progress, _PHASE, count(len(seats), "server")):
-            session.steps.add(*map(SaveSnapshot, seats))
-            _require_saved(save_snapshots(seats, _phase(seats), context))
+            phase = _phase(seats, map(SaveSnapshot, seats))
+            session.steps.extend([phase])
+            _require_saved(save_snapshots(seats, phase, context))
 
 
 def sync_append_only_files(session: Session, context: RunContext, seats: Collection[Seat]) -> None:
@@ -66,8 +67,9 @@ def sync_append_only_files(session: Session, context: RunContext, seats: Collect
         return
     # The server leaves its file to the kernel, but it syncs a new one.
     with reporting(session.progress, _PHASE, count(len(seats), "server")):
-        session.steps.add(*map(RewriteAof, seats))
-        _require_saved(rewrite_aofs([*seats], _phase(seats), context))
+        phase = _phase(seats, map(RewriteAof, seats))
+        session.steps.extend([phase])
+        _require_saved(rewrite_aofs([*seats], phase, context))
 
 
 def _with_moved_slots(session: Session, report: Report) -> Iterator[str]:
@@ -90,8 +92,8 @@ def _with_old_snapshots(session: Session) -> Iterator[str]:
             yield step.node.name
 
 
-def _phase(seats: Collection[Seat]) -> Phase:
-    return Phase(_PHASE, (), Until.WHOLE, STALL_LIMIT * len(seats))
+def _phase(seats: Collection[Seat], steps: Iterable[Step] = ()) -> Phase:
+    return Phase(_PHASE, tuple(steps), Until.WHOLE, STALL_LIMIT * len(seats))
 
 
 def _require_saved(failures: dict[Seat, str]) -> None:
