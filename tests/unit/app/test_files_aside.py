@@ -30,6 +30,7 @@ class Shard:
 
     def __init__(self, data):
         self.data, self.start, self.member_leads, self.uptime = data, STALE, False, 0.0
+        self.slots = SlotSet()
         for name, moment, offset in (("old", WRITTEN - 600, 50), ("new", WRITTEN, 200)):
             (data / "aside" / name).mkdir(parents=True)
             (data / "aside" / name / "facts").write_text(f"format 1\nrdb {moment} 254 {moment} {offset} ours\n")
@@ -51,7 +52,8 @@ class Shard:
         primary = {"answers": True, "loaded": self.start, "uptime": self.uptime}
         if self.member_leads:
             return [ShardSurvey("cache", Member("b", Seat("b", "b"), **files, **primary), ())]
-        return [ShardSurvey("cache", Member("a", Seat("a", "a"), **primary), (Member("b", Seat("b", "b"), **files),))]
+        replica = Member("b", Seat("b", "b"), **files)
+        return [ShardSurvey("cache", Member("a", Seat("a", "a"), **primary), (replica,), self.slots)]
 
     def report(self, *, marks=True, known=()):
         """The code and the set of each finding of a run."""
@@ -102,6 +104,30 @@ def test_files_are_compared_only_within_their_shard(shard, slots, is_newer):
     log_end = WRITTEN - 60
     shard.start = Start(WRITTEN + 60, Position(log_end, log_end, by_write=True, slots=SlotSet.parse("0-99")))
     assert (WARNING in shard.report()) == is_newer
+
+
+@pytest.mark.parametrize(
+    "start",
+    [
+        pytest.param(Start(WRITTEN + 60, None), id="a new server"),
+        pytest.param(Start(WRITTEN + 60, Position(WRITTEN - 60, WRITTEN - 60, blank=True)), id="a restarted spare"),
+        pytest.param(Start(WRITTEN - 60, None), id="a spare that is older than the files"),
+    ],
+)
+@pytest.mark.parametrize("slots", ["0-1364,5462-6826,10923-12288", "0-2730", ""], ids=["quarter", "half", "none yet"])
+def test_a_new_shard_is_not_compared_with_the_files_of_a_shard_that_gave_it_slots(shard, start, slots):
+    replace_facts(shard, f"aof {WRITTEN}.5 90 sum 254 2.incr.aof", "slots 0-5461")
+    shard.start, shard.uptime = start, time.time() - start.time
+    shard.slots = SlotSet.parse(slots) if slots else SlotSet()
+    assert ("shard-data", "new") in shard.report()
+    assert "new" not in shard.expiring()
+
+
+@pytest.mark.parametrize("slots", ["0-5461", "1365-5461"], ids=["all slots", "after a reshard"])
+def test_an_empty_server_in_the_place_of_a_lost_primary_lacks_the_writes_of_its_shard(shard, slots):
+    replace_facts(shard, f"aof {WRITTEN}.5 90 sum 254 2.incr.aof", "slots 0-5461")
+    shard.start, shard.slots = Start(WRITTEN + 60, None), SlotSet.parse(slots)
+    assert WARNING in shard.report()
 
 
 def test_verify_changes_no_file(shard):

@@ -103,11 +103,15 @@ def _is_contained(position: Position, shard: ShardSurvey) -> bool:
 
 def _is_of_shard(position: Position, shard: ShardSurvey) -> bool:
     """Whether files may be a copy of what the primary has loaded. A replica keeps its files when it changes shards."""
+    if not position.slots:
+        return True
     start = shard.primary.loaded
     loaded = start.position if start is not None else None
     # A shard may have got the slots of these files since its primary has started.
-    slots = loaded.slots if loaded is not None and loaded.slots else shard.slots
-    return not position.slots or not slots or bool(position.slots & slots)
+    if loaded is not None and loaded.slots:
+        return bool(position.slots & loaded.slots)
+    # A new shard has got some slots of other shards, with their keys. The successor of a lost primary has most of them.
+    return 2 * len(position.slots & shard.slots) > len(position.slots)
 
 
 def _may_be_newer(member: Member, path: str, primary: Member) -> bool:
