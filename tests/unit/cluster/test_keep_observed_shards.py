@@ -1,17 +1,19 @@
-"""Who shares a shard, where zones were written into the cluster.yml of a cluster that runs already."""
+"""Which servers share a shard after a running cluster has got zones, or fewer replicas."""
 
 from __future__ import annotations
 
 from dataclasses import replace
+from itertools import permutations
 
 import pytest
 from tests.kit.simulation.stepwise import Stepwise
 
 from shardwright.app.environment import topology_of
 from shardwright.model.plan import Failover, Replicate
+from shardwright.model.seat import Seat
 from shardwright.modes.cluster.keep_observed_shards import keep_observed_shards
 from shardwright.modes.cluster.plan import plan
-from shardwright.modes.cluster.topology import Topology
+from shardwright.modes.cluster.topology import Shard, Topology
 from shardwright.spec.model import ClusterSpec, Domain, EngineChoice, HostSpec, Product
 
 
@@ -43,3 +45,26 @@ def test_replicas_change_places_until_zones_are_apart(zones: str) -> None:
         world.run(phase.steps)
     after = world.state(fitted)
     assert plan(keep_observed_shards(topology(zones, Domain.ZONE), after), after).empty
+
+
+@pytest.mark.parametrize(
+    ("better", "worse"),
+    [
+        pytest.param(Seat("better", "h2", "b", "r1"), Seat("worse", "h3", "a", "r2"), id="zone"),
+        pytest.param(Seat("better", "h2", "a", "r2"), Seat("worse", "h3", "a", "r1"), id="rack"),
+        pytest.param(Seat("better", "h2", "a", "r1"), Seat("worse", "h1", "a", "r1"), id="host"),
+        pytest.param(Seat("better", "h2", "b", in_primary_zone=True), Seat("worse", "h3", "c"), id="primary zone"),
+    ],
+)
+def test_the_replica_that_stays_is_the_one_in_another_domain(better: Seat, worse: Seat) -> None:
+    primary = Seat("primary", "h1", "a", "r1")
+
+    def one_shard(members: tuple[Seat, ...], spares: tuple[Seat, ...] = ()) -> Topology:
+        return replace(topology("abc", Domain.NONE), shards=(Shard("shard-1", members, 16384),), spares=spares)
+
+    world = formed(one_shard((primary, replace(better, in_primary_zone=False), worse)))
+    for placed, spare in permutations((better, worse)):
+        wanted = one_shard((primary, placed), (spare,))
+        fitted = keep_observed_shards(wanted, world.state(wanted))
+        assert fitted.shards[0].members == (primary, better)
+        assert fitted.spares == (worse,)

@@ -200,14 +200,24 @@ def _shards_of(topology: Topology, leaders: list[Seat]) -> dict[str, Seat]:
 
 
 def _kept(shard: Shard, pool: Iterable[Seat], state: ClusterState, leader: Seat, spread: str) -> list[Seat]:
-    """The primary and its current replicas that may stay: not more than the shard's size, and no two in one domain."""
-    team = [leader]
+    """The primary and its current replicas that may stay: not more than the shard's size, and no two in one domain.
+
+    Of too many replicas, it prefers those in another zone, rack or host, and then those in the primary zone.
+    """
     primary = state.nodes.get(leader)
-    for node in pool:
-        follows = _follows(state.nodes.get(node), primary)
-        if follows and len(team) < len(shard.members) and _apart(node, team, spread):
-            team.append(node)
-    return team
+    replicas = [node for node in pool if _follows(state.nodes.get(node), primary)]
+    team = [leader]
+
+    def strain(node: Seat) -> tuple[bool, ...]:
+        shared_domains = [not _apart(node, team, level) for level in ("zone", "rack", "host")]
+        return *shared_domains, not node.in_primary_zone
+
+    while len(team) < len(shard.members):
+        candidates = [node for node in replicas if node not in team and _apart(node, team, spread)]
+        if not candidates:
+            break
+        team.append(min(candidates, key=strain))
+    return [leader, *(node for node in replicas if node in team)]
 
 
 def _follows(node: NodeState | None, primary: NodeState | None) -> bool:
