@@ -166,6 +166,7 @@ class FakeServer(DataFiles):
     def forget_everything(self) -> None:
         """Reset the server to an empty data directory: a new ID, no peers, no slots."""
         self.new_identity()
+        self.has_nodes_conf = False  # the next start writes it
         self.snapshot = self.aof = None
         self.dataset: dict[bytes, bytes] = {}
         self._expiries: dict[bytes, float] = {}
@@ -210,6 +211,7 @@ class FakeServer(DataFiles):
         """Start the process. It listens immediately."""
         self.boot += 1
         self.running, self.frozen, self.host_lost = True, False, False
+        self.has_nodes_conf = True
         self._new_process()
         self.append()
         if self.tls_port:

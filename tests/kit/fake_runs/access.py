@@ -154,8 +154,10 @@ def _remove(hosts: Hosts, blueprint: Blueprint, function: str, *names: str) -> N
 
 
 def is_alone(process) -> bool:
-    """Whether this is a stopped node of a cluster, with neither peers nor slots in its files."""
-    return isinstance(process, FakeServer) and not (process.running or process.peers or process.owned)
+    """Whether this is a stopped node of a cluster, whose `nodes.conf` exists and has neither peers nor slots."""
+    if not isinstance(process, FakeServer) or not process.has_nodes_conf:
+        return False
+    return not (process.running or process.peers or process.owned)
 
 
 def _data(server) -> DataState:

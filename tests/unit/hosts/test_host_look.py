@@ -72,6 +72,7 @@ def test_a_stopped_node_is_alone_only_without_peers_and_slots(tmp_path: Path, pa
     )
     data = tmp_path / "base/data/1"
     data.mkdir(parents=True)
+    assert not look(blueprint(tmp_path / "base", 23090), path).data_of("here:23090").alone, "no nodes.conf"
     for lines, alone in (([own], True), ([f"{own} 0-100"], False), ([own, peer], False)):
         (data / "nodes.conf").write_text("\n".join([*lines, "vars currentEpoch 0 lastVoteEpoch 0\n"]))
         assert look(blueprint(tmp_path / "base", 23090), path).data_of("here:23090").alone is alone, lines
