@@ -10,7 +10,7 @@ from shardwright.members.replication.control.stopped_servers import with_last_wo
 from shardwright.members.replication.control.takeover import take_over
 from shardwright.members.replication.downtime import keeps_nothing
 from shardwright.members.replication.observed_server import ObservedServer
-from shardwright.model.option_words import LOGS_LINE
+from shardwright.model.option_words import ENVIRONMENT, LOGS_LINE
 from shardwright.model.plan import Phase, Restart, Until
 from shardwright.model.seat import Seat
 from shardwright.ports import Supervisor, Transport
@@ -62,7 +62,8 @@ def _retire_files(caches: Sequence[Seat], supervisor: Supervisor) -> None:
             "these servers were not restarted, because their old data files could not be moved away. "
             f"They would load them, and serve deleted keys:\n{lines}",
             hint="remove the cause, or delete dump.rdb and appendonlydir in their data directories. "
-            "Then run the same command again: it continues with these servers",
+            "Then run the same command again: it continues with these servers. "
+            f"To test their disks:  shardwright storage check {ENVIRONMENT}",
         )
 
 
