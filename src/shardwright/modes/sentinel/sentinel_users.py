@@ -72,7 +72,8 @@ def sentinel_member_lines(security: Security, running: Collection[Users]) -> lis
 
 def alias_commands(security: Security, names: Collection[str]) -> list[Command]:
     """Give `ALIAS_RULES` back to clients whose rules were just set. A Sentinel without these commands refuses that."""
-    users = sentinel_security(security).users
+    wanted = sentinel_security(security)
+    users = (*wanted.users, *wanted.member_users)
     return [acl_set_user(one.name, *ALIAS_RULES) for one in users if one.name in names and one.rules == CLIENT_RULES]
 
 
