@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import re
+import shlex
 import time
 from dataclasses import dataclass
 from pathlib import Path
@@ -10,6 +12,7 @@ import pytest
 import redis
 from tests.integration.data_safety.outages import made
 from tests.kit.failures.bad_disks import at
+from tests.kit.hints.advice import advised
 from tests.kit.projects.environments import CANARY
 from tests.kit.projects.local_cluster import Local
 from tests.kit.waiting import wait_for
@@ -154,7 +157,9 @@ def test_a_cache_keeps_running_if_its_snapshot_cannot_be_moved(made: Local) -> N
     obstacle = Path(servers.client().config_get("dir")["dir"]) / "retired"
     obstacle.touch()
     restart = ("restart", "--allow", "restarts-without-replica,restart-loses-keys")
-    assert "restart-failed" in servers.run(*restart, code=5)
+    refusal = re.sub(r"; hint: .*", "", servers.run(*restart, code=5))  # without the hint of the quoted cause
+    checked = made.shardwright(*shlex.split(advised("restart-failed", refusal, "shardwright"))[1:])
+    assert (checked.code, str(made.base) in checked.out) == (0, True), checked
     assert servers.keys() == ["kept"]
     obstacle.unlink()
     servers.run(*restart)
