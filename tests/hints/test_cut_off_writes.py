@@ -35,7 +35,7 @@ def read_as_the_manual_says(files: Path, key: str) -> str:
     return done.stdout.strip()
 
 
-@pytest.mark.covers("`import` of the last writes of a cut-off primary")
+@pytest.mark.long
 def test_the_hint_adds_the_lost_keys_and_undoes_nothing(tmp_path: Path) -> None:
     with claimed(tmp_path) as local:
         local.write(local.spec("persistence: {aof: true}\nsettings: {repl-diskless-sync-delay: 0}"))

@@ -64,6 +64,7 @@ def test_the_manifest_of_a_backup_with_modules(project):
 
 
 @pytest.mark.engine
+@pytest.mark.sampled(1)
 def test_a_partial_backup_is_checked(project):
     said = project.shardwright("backup", "check", backup_in(project, "partial", 2)[1]).stdout
     assert (f"{len(OUTSIDE_SHARD_2)} keys" in said, "shard-2" in said) == (True, True), said
@@ -92,7 +93,7 @@ def test_a_backup_with_modules_is_restored(project):
 
 
 @pytest.mark.engine
-@pytest.mark.sampled(1, always=["0.3.0"])
+@pytest.mark.sampled(0, always=["0.3.0"])
 def test_an_interrupted_import_is_reported_and_continued(project):
     with serving(project.other("importing")) as importing:
         deployed = importing.shardwright("deploy", "importing", exits=(0, 1))

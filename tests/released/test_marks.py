@@ -85,6 +85,7 @@ def test_the_note_of_an_interrupted_restore(project):
 
 
 @pytest.mark.engine
+@pytest.mark.sampled(1)
 def test_finished_restores_are_not_repeated(project):
     """Each of them would bring back the key that a client has deleted since."""
     with serving(project.other("rebuilt")) as rebuilt:

@@ -47,6 +47,7 @@ def running(request, tmp_path_factory):
 
 
 @pytest.mark.parametrize("running", VERSIONS, indirect=True)
+@pytest.mark.sampled(0, always=[VERSIONS[0], VERSIONS[-1]])
 class TestEachRelease:
     def test_the_servers_keep_their_keys_and_identities(self, running, tmp_path):
         assert stored(running) == KEYS

@@ -88,7 +88,7 @@ def missing_in_cluster(old: Old, wanted: dict[str, str]) -> list[str]:
     return [key for key, value in zip(wanted, found, strict=True) if value != wanted[key]]
 
 
-@pytest.mark.covers("takeover and its way back")
+@pytest.mark.long
 def test_a_cluster_of_debians_packages_is_taken_over_under_a_writer_and_given_back(lab: Lab, tmp_path: Path) -> None:
     olds = form_cluster(lab.fresh(3), "appendonly yes")
     first, ids = olds[0], node_ids(olds)

@@ -35,6 +35,7 @@ def printed(result):
     return result.out + result.err
 
 
+@long
 def test_a_deploy_takes_its_options_from_the_cluster_and_its_password_from_a_vault(local):
     project = Project(local, BIN)
     project.spec["security"] = {"password": "{{ vaulted }}"}

@@ -93,6 +93,7 @@ def refusal(done, code):
     return done.err
 
 
+@long
 def test_an_incident_needs_no_second_spec_and_no_exported_secret(local):
     repository = Repository(local, BIN)
     repository.lock_up()

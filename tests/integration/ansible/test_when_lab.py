@@ -12,6 +12,7 @@ long = pytest.mark.long
 FIRST = "inventory_hostname == ansible_play_hosts[0]"
 
 
+@long
 def test_a_condition_removes_only_its_host_and_run_once_the_rest(lab, tmp_path):
     fleet = Fleet(lab, tmp_path, BIN)
     before = fleet.run_ids()

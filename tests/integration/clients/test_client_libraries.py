@@ -119,6 +119,7 @@ def deployed(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFa
 @pytest.mark.parametrize(
     "library", [pytest.param(name, marks=[pytest.mark.long] * (name not in IN_EVERY_RUN)) for name in LIBRARIES]
 )
+@pytest.mark.sampled(0, always=["cluster-redis-py", "cluster-ioredis"])
 @pytest.mark.covers("`connect`")
 def test_a_library_works_with_its_defaults_and_no_command_is_refused(deployed: Deployment, library: str) -> None:
     command = program(library)

@@ -50,7 +50,7 @@ def assert_spares_redirect(local, count):
     return spares
 
 
-@pytest.mark.covers("a shrink under client libraries")
+@pytest.mark.long
 def test_busy_idle_and_new_clients_find_the_new_owners(local):
     def shrink():
         result = deploy(local, 3)

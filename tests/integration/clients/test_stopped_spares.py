@@ -66,7 +66,7 @@ def with_first_port_stopped(local, binary, more=""):
     return spare
 
 
-@pytest.mark.covers("a shrink on Redis")
+@pytest.mark.long
 def test_a_shrink_stops_the_spares_and_a_growth_starts_those_that_it_needs(local, binary):
     local.ports = local.ports[:5]
     deploy(local, 4, 0, binary=binary)

@@ -93,6 +93,7 @@ def app(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory
         yield app
 
 
+@pytest.mark.long
 def test_growth_closes_no_connection(app: Application) -> None:
     app.edit(str(app.ports), str([*app.ports, app.ports[-1] + 1]))
     app.edit("replicas: 2", "replicas: 3")

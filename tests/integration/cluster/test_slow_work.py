@@ -34,7 +34,8 @@ class CopyClock:
         return 20.0 * len(self._steps)
 
 
-@releases("valkey-9.1", long=("redis-7.0", "redis-8.8"))
+@releases("valkey-9.1", "redis-7.0", "redis-8.8")
+@pytest.mark.long
 def test_a_wait_follows_a_copy_and_its_load(tmp_path, binary):
     with lab(tmp_path, binary=binary, settings=ANSWERS_WHILE_LOADING) as made:
         assert made.deploy().healthy

@@ -119,12 +119,12 @@ def refuses_clients_while_it_saves(made, port):
     ("mode", "engine"),
     [
         ("cluster", "redis-7.0"),
-        pytest.param("cluster", "valkey", marks=pytest.mark.long),
-        pytest.param("sentinel", "redis-7.0", marks=pytest.mark.long),
-        pytest.param("sentinel", "valkey", marks=pytest.mark.long),
+        ("cluster", "valkey"),
+        ("sentinel", "redis-7.0"),
+        ("sentinel", "valkey"),
     ],
 )
-@pytest.mark.covers("a stop in a slow shard")
+@pytest.mark.long
 def test_a_stop_waits_for_a_successor_and_no_client_waits_for_a_last_save(tmp_path, mode, engine):
     with under(QUICK, tmp_path, mode, engine) as made, made.writing():
         primary, *replicas = made.largest_shard()

@@ -55,6 +55,7 @@ def evidence(shard: list[LabHost]) -> Iterator[None]:
 
 
 @pytest.mark.parametrize("words", [f"kill --signal=KILL {UNIT}", OOM, f"restart {UNIT}", "reboot"])
+@pytest.mark.sampled(1, always=["reboot"])
 @pytest.mark.covers("a crashed primary")
 def test_the_replica_takes_over_with_all_confirmed_writes(shard: list[LabHost], words: str) -> None:
     old, heir = sorted(shard, key=lambda host: told(host, "role"))

@@ -65,7 +65,8 @@ def fail_over(made: Cluster) -> None:
     made.settle()
 
 
-@releases("valkey-9.1", long=("redis-7.0",))
+@releases("valkey-9.1", "redis-7.0")
+@pytest.mark.long
 def test_all_members_boot_with_torn_files_and_without_their_node_lists(tmp_path: Path, binary: Path) -> None:
     """A cut does this only by chance, so the test completes it. A list from before the failover would undo that."""
     with on_xfs(tmp_path, binary) as (made, disk):

@@ -18,7 +18,8 @@ CASES = {
 
 
 @pytest.mark.parametrize("mode", CASES)
-@pytest.mark.covers("`deploy`, killed, then a crash: each mode")
+@pytest.mark.sampled(0, always=["cluster", "standalone"])
+@pytest.mark.covers("`deploy`, killed, then a crash")
 def test_what_a_killed_deploy_leaves_serves_and_survives_a_crash(lab, tmp_path, mode):
     with Hosts(lab, tmp_path, mode, node_timeout=15) as site:
         verdict = judge(site, CASES[mode], grace=PATIENT, watch=0)

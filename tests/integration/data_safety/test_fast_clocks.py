@@ -74,6 +74,7 @@ def shift_date(site, monkeypatch, seconds):
     monkeypatch.setenv("PATH", f"{script.parent}:{os.environ['PATH']}")
 
 
+@long
 def test_a_deploy_asks_before_it_hands_a_shard_to_a_fast_clock(site):
     fast = cluster_with_fast_replica(site)
     write_keys(site)

@@ -44,7 +44,8 @@ def require_return_as_replica(made):
     assert made.lost() == 0
 
 
-@releases("valkey-9.1", long=("redis-7.0", "valkey-8.1"))
+@releases("valkey-9.1", "redis-7.0", "valkey-8.1")
+@pytest.mark.long
 def test_it_takes_no_write_while_the_others_are_stopped(tmp_path, binary):
     with cluster(tmp_path / "host", binary, EVERYSEC) as made:
         replace_for_a_week(made, signal.SIGKILL)

@@ -39,6 +39,7 @@ class TestCluster:
         """The ports of each primary and its replica."""
         return sorted((above, port) for port in made.ports if (above := at(port).info().get("master_port")))
 
+    @pytest.mark.long
     def test_start_after_the_files_of_a_primary_were_deleted(self, made: Local) -> None:
         (primary, replica), *_ = self.shards(made)
         assert made.shardwright(*STOP).code == 0

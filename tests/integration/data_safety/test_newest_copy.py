@@ -45,6 +45,7 @@ class TestCluster:
         with claimed(tmp_path) as made:
             yield made
 
+    @pytest.mark.long
     def test_an_older_disk_and_a_damaged_one_follow_their_replicas_as_the_preview_says(self, made: Local) -> None:
         cluster = Cluster(made)
         (older, first_heir), (damaged, second_heir), whole = cluster.shards()

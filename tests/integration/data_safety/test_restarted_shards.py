@@ -151,6 +151,7 @@ def test_a_replica_with_a_newer_snapshot_is_promoted(tmp_path, binary):
 
 
 @engines
+@pytest.mark.long
 def test_an_intact_primary_says_why_it_waits_and_then_starts_without_its_silent_replica(tmp_path, binary):
     with formed(tmp_path, binary) as shard:
         primary, silent, other = shard.servers

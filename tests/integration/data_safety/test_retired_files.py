@@ -91,6 +91,7 @@ class Servers:
         self.client().set("later", "new")
 
 
+@long
 def test_a_removed_cache_starts_empty(made: Local) -> None:
     servers = Servers(made, "standalone")
     servers.fill(AOF)

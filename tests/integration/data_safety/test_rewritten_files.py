@@ -73,6 +73,7 @@ def assert_all_have(watched, keys):
         assert at(port).dbsize() == len(keys)
 
 
+@pytest.mark.long
 def test_in_a_cluster_a_stale_replica_that_was_rewritten_last_does_not_lead(made):
     cluster = Cluster(made, ALWAYS)
     shards = cluster.shards()

@@ -50,6 +50,7 @@ def test_a_renamed_host_does_not_start_empty_beside_its_data(edited, change, cod
     assert edited.edit(document(ALONE, change, {"hosts.0.name": "here.fra"})) == {code}
 
 
+@pytest.mark.long
 def test_all_reasons_come_at_once(edited):
     edited.begin(ALONE)
     moved = document(ALONE, {"paths.run": "./base/other", "security.password": env("B")})
@@ -58,6 +59,7 @@ def test_all_reasons_come_at_once(edited):
     assert edited.edit(harmful) == {"hazard-not-allowed", "restarts-without-replica", "shortens-durability"}
 
 
+@pytest.mark.long
 def test_stopped_sentinels_become_a_cluster_by_a_backup(edited):
     edited.begin(WITH_SENTINELS)
     cluster = document(WITH_SENTINELS, TO_A_CLUSTER)

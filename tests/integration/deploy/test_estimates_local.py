@@ -69,7 +69,7 @@ def assert_new_shard(preview, ports):
     assert shard["cost"]["bytes"] == pytest.approx(used, rel=0.25)
 
 
-@pytest.mark.covers("the estimate for a new shard")
+@pytest.mark.long
 def test_a_new_shard_gets_what_its_estimate_says(local):
     local.ports, new_port = local.ports[:3], local.ports[3]
     deploy(local, 3, 0)

@@ -472,6 +472,7 @@ def test_damaged_data_is_named_with_the_servers_words_and_left_alone(three: Depl
     assert three.run().proved
 
 
+@pytest.mark.long
 def test_storage_is_mounted_first_and_only_one_private_file_has_the_password(three: Deployed) -> None:
     mounts = "mounts: [{source: tmpfs, target: /var/lib/shardwright, fstype: tmpfs, options: [size=300m, mode=0755]}]"
     three.write(three.spec("bundled", mounts))

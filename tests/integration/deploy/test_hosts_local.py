@@ -35,6 +35,7 @@ pytestmark = pytest.mark.engine
 SHARDWRIGHT = Path(sys.executable).with_name("shardwright")
 
 
+@pytest.mark.long
 def test_deploy_repeat_remove_and_deploy_with_the_old_data(local: Local) -> None:
     first = local.run()
     assert first.proved, first

@@ -48,7 +48,8 @@ def has_failed_to_sync(made: Deployment, port: int) -> bool:
     return any("Can't handle RDB format" in log.read_text() for log in logs)
 
 
-@pytest.mark.parametrize("more", ["", pytest.param(NO_FILES, marks=pytest.mark.long)], ids=["aof", "held"])
+@pytest.mark.parametrize("more", ["", NO_FILES], ids=["aof", "held"])
+@pytest.mark.long
 def test_a_deploy_upgrades_two_stranded_replicas(made: Deployment, more: str) -> None:
     install(made, "7.0")
     made.write(made.spec(more).replace("bundled", f"{{product: redis, program: {made.directory}/redis-server}}"))

@@ -56,6 +56,7 @@ def text_of(result: Result) -> str:
     return " ".join(f"{result.out} {result.err}".split())
 
 
+@pytest.mark.long
 def test_a_cluster_gets_the_patch_from_the_first_deploy_without_other_changes(tmp_path, earlier_bundle):
     new = read_manifest(default_bundle()).version
     with claimed(tmp_path / "cache") as local:

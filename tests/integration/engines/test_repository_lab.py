@@ -160,7 +160,7 @@ def host_with_dnf(lab: Lab, system: str) -> LabHost:
     return host
 
 
-@pytest.mark.covers("`deploy`, `plan`: packages by dnf, an upgrade")
+@pytest.mark.long
 def test_valkey_by_dnf_is_planned_deployed_upgraded_and_removed(lab: Lab, tmp_path: Path) -> None:
     site = tmp_path / "site"
     repository, appstream = RpmRepository(site / f"valkey-8.0/rpm/rocky9/{ARCH}"), RpmRepository(site / "appstream")

@@ -28,6 +28,7 @@ def logged_events(site):
     return [(event, port) for _, event, port in sorted(events)]
 
 
+@pytest.mark.long
 def test_each_server_knows_all_shards_before_the_next_restart_or_failover(tmp_path):
     with own_servers(tmp_path) as site:
         module = build_module(tmp_path / "series.so", "timeseries", version=80_800)

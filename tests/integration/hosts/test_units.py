@@ -481,6 +481,7 @@ OWN = {
 
 
 @pytest.mark.parametrize("case", [*COPIED, *OWN])
+@pytest.mark.sampled(2)
 def test_the_list_of_another_node_is_refused(ready: Site, case: str) -> None:
     """A copy that was made by hand, or with the image of a machine; an identity or an address alone may change."""
     live, copy = lists_of(ready)
@@ -611,6 +612,7 @@ def test_the_server_of_another_node_in_the_pidfile_is_not_touched(ready: Site) -
 
 
 @pytest.mark.parametrize("left", [None, "", "no number\n", "999999999\n"])
+@pytest.mark.sampled(1)
 def test_a_server_is_found_without_its_pidfile(ready: Site, left: str | None) -> None:
     started(ready)
     pid, pidfile = ready.pid(), Path(ready.instance().pidfile)

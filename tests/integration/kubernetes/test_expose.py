@@ -182,7 +182,7 @@ def test_a_client_outside_writes_through_a_failover_and_a_resharding(outside: Ou
     assert "nothing was changed" in run(outside, 0, "deploy")
 
 
-@pytest.mark.covers("`deploy` with `expose`")
+@pytest.mark.long
 def test_expose_is_turned_on_and_off_without_a_restart(outside: Outside) -> None:
     pods, ranges = outside.pods, both_machines(outside)
     pods.write(NO_REPLICAS)

@@ -100,7 +100,7 @@ def bus_connections(host: LabHost) -> set[str]:
     return {line.split()[-1] for line in host.exec(f"ss -Htn state established sport = :{BUS}").stdout.splitlines()}
 
 
-@pytest.mark.covers("an old list of members in the filter of the bus")
+@pytest.mark.long
 def test_no_address_joins_past_an_old_list_and_verify_finds_one(lab: Lab, tmp_path: Path) -> None:
     *members, new = lab.fresh(4)
     third = members[2]

@@ -67,6 +67,7 @@ def leave_what_a_killed_restart_leaves(port):
     at(port).config_set("replica-priority", 1, "shutdown-on-sigterm", "nosave")
 
 
+@long
 def test_verify_names_each_temporary_setting_and_its_hint_undoes_them(local):
     leave_what_a_killed_restart_leaves(local.ports[1])
     report = local.shardwright("verify", ".")

@@ -70,12 +70,12 @@ def assert_back(local, keys, least):
     ("engine", "shards", "replicas"),
     [
         ("bundled", 3, 0),
-        pytest.param("bundled", 3, 1, marks=long),
-        pytest.param("7.0", 3, 1, marks=long),
-        pytest.param("8.8", 0, 0, marks=long),
+        ("bundled", 3, 1),
+        ("7.0", 3, 1),
+        ("8.8", 0, 0),
     ],
 )
-@pytest.mark.covers("rebuild of a full cache")
+@long
 def test_a_full_cache_is_rebuilt_with_the_same_spec(tmp_path, engine, shards, replicas):
     with claimed(tmp_path) as local:
         write_spec(local, engine, shards, replicas)

@@ -171,7 +171,7 @@ def test_a_snapshot_that_no_server_can_load_does_not_block_another_backup(backup
     assert_back(local, backups, 4)
 
 
-@pytest.mark.covers("a killed rebuild")
+@pytest.mark.long
 def test_after_a_kill_only_marked_servers_are_emptied_and_load_again(backups: Backups, local: Local) -> None:
     shaped(local, 4, 0)
     words = local.words("restore", "--data", f"from_backup={backups.make(local.directory)}")[1:]

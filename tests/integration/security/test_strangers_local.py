@@ -119,12 +119,13 @@ def own(tmp_path: Path, mode: str, security: str) -> Iterator[Hosts]:
 @pytest.mark.parametrize(
     ("mode", "security"),
     [
-        pytest.param("sentinel", PASSWORD, id="sentinel-password", marks=long),
-        pytest.param("cluster", PASSWORD, id="cluster-password", marks=long),
-        pytest.param("sentinel", OPEN, id="sentinel-open", marks=long),
+        pytest.param("sentinel", PASSWORD, id="sentinel-password"),
+        pytest.param("cluster", PASSWORD, id="cluster-password"),
+        pytest.param("sentinel", OPEN, id="sentinel-open"),
         pytest.param("cluster", OPEN, id="cluster-open"),
     ],
 )
+@long
 def test_no_replica_copies_a_stranger_at_its_primarys_address(own, tmp_path, mode, security):
     own.command("deploy")
     primary = 0

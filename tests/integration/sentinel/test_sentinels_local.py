@@ -90,6 +90,7 @@ def test_after_a_failover_the_new_primary_stays_and_the_old_one_follows_it(deplo
 
 
 @pytest.mark.parametrize("reinstalled", [False, True])
+@pytest.mark.long
 def test_a_primary_that_died_a_moment_ago_does_not_take_its_replicas_back_in_time(
     deployed: Deployment, reinstalled: bool
 ) -> None:
@@ -118,6 +119,7 @@ def test_a_primary_that_died_a_moment_ago_does_not_take_its_replicas_back_in_tim
     assert [deployed.at(port).exists("k0", "k999") for port in deployed.ports] == [2, 2, 2]
 
 
+@pytest.mark.long
 def test_an_empty_replica_is_offered_to_readers_only_once_it_has_its_copy(deployed: Deployment) -> None:
     """No run takes part, so the guard alone must end that."""
     primary, empty = deployed.at(deployed.primary()), min(deployed.replicas())
@@ -471,6 +473,7 @@ def test_a_drill_kills_the_primary_and_leaves_all_as_it_was(deployed: Deployment
     assert [*deployed.at(old).scan_iter("shardwright:drill:*")] == []
 
 
+@pytest.mark.long
 def test_a_stop_and_a_start_of_all_keep_the_primary_and_every_write(deployed: Deployment) -> None:
     def elections() -> list[object]:
         files = (deployed.base.glob(f"data/**/{port + 20_000}/started.conf") for port in deployed.ports)

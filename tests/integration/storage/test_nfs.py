@@ -48,7 +48,7 @@ storage:
 """
 
 
-@pytest.mark.covers("`deploy` on NFS")
+@pytest.mark.long
 def test_data_on_nfs_has_the_right_owner_and_a_mark_of_its_export(lab: Lab, nfs: NfsServer, tmp_path: Path) -> None:
     network, spec = network_of(lab.home), tmp_path / "cluster.yml"
     spec.write_text(SPEC.replace("ADDRESS", network.address(1)).replace("SERVER", nfs.address))
