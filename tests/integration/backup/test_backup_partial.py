@@ -16,8 +16,8 @@ pytestmark = [pytest.mark.engine, pytest.mark.independent]
 KEYS = {f"k{n}": f"v{n}" for n in range(60)}
 
 
-@pytest.mark.parametrize(("slot", "replicas"), [(8_000, 0), (0, 1)])
-@pytest.mark.long
+@pytest.mark.parametrize(("slot", "replicas"), [(8_000, 0), pytest.param(0, 1, marks=pytest.mark.long)])
+@pytest.mark.covers("`restore` of a partial backup")
 def test_a_partial_backup_restores_its_shards_and_replaces_no_whole_one(
     tmp_path: Path, slot: int, replicas: int, monkeypatch: pytest.MonkeyPatch
 ) -> None:

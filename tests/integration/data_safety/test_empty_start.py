@@ -73,7 +73,7 @@ def follow(made: Local | Deployment, printed: str) -> None:
     succeeds(advised("hazard-not-allowed", printed, "shardwright"), made)
 
 
-@pytest.mark.long
+@pytest.mark.covers("`deploy` after the loss of data")
 def test_a_shard_without_files_and_then_bare_hosts_come_back_by_the_hints(cluster: Local) -> None:
     ports = [node.port for node in clients(cluster).nodes_manager.slots_cache[8_000]]
     kill(ports)

@@ -28,11 +28,11 @@ server.shell("{command}")
     ("mode", "front_end"),
     [
         ("cluster", "command"),
-        ("cluster", "ansible"),
-        ("sentinel", "alone"),
+        pytest.param("cluster", "ansible", marks=pytest.mark.long),
+        pytest.param("sentinel", "alone", marks=pytest.mark.long),
     ],
 )
-@pytest.mark.long
+@pytest.mark.covers("`deploy` while a host is off")
 def test_a_leaked_password_is_retired_while_a_primarys_host_is_off(lab, tmp_path, mode, front_end):
     site = ThreeHosts(tmp_path, lab, mode)
     site.deploy_with_keys()
