@@ -131,6 +131,12 @@ def machine() -> dict[str, Any]:
     }
 
 
+def commit() -> str:
+    """The commit of this checkout, with ``-dirty`` if files were edited."""
+    words = ["git", "describe", "--always", "--dirty", "--abbrev=8", "--exclude=*"]
+    return subprocess.check_output(words, cwd=ROOT, text=True, timeout=60).strip()
+
+
 def table(heads: Sequence[str], rows: Iterable[Sequence[str]]) -> str:
     """A Markdown table."""
     lines = [heads, ["---"] * len(heads), *rows]
@@ -138,16 +144,21 @@ def table(heads: Sequence[str], rows: Iterable[Sequence[str]]) -> str:
 
 
 def save(name: str, results: Mapping[str, Any]) -> Path:
-    """Write the results to ``benchmarks/results/<name>.json``, with the date and a description of the machine."""
+    """Write the results to ``benchmarks/results/<name>.json``, with the date, the commit and the machine."""
     RESULTS.mkdir(exist_ok=True)
     path = RESULTS / f"{name}.json"
-    content = {"day": time.strftime("%Y-%m-%d", time.gmtime()), "machine": machine(), **results}
+    content = {"day": time.strftime("%Y-%m-%d", time.gmtime()), "commit": commit(), "machine": machine(), **results}
     path.write_text(json.dumps(content, indent=1, default=_plain) + "\n", encoding="utf-8")
     return path
 
 
 def write_section(name: str, text: str) -> None:
-    """Replace the text between ``<!-- name -->`` and ``<!-- /name -->`` in ``benchmarks/README.md``."""
+    """Replace a table: ``results/<name>.md``, or else the text of the page from ``<!-- name -->`` to ``<!-- /name -->``."""
+    own_file = RESULTS / f"{name}.md"
+    if own_file.exists():
+        origin = f"{machine()['cpu']}; Python {platform.python_version()}; commit `{commit()}`"
+        own_file.write_text(f"{text}\n\n*{origin}. [The method](../README.md).*\n", encoding="utf-8")
+        return
     path = RESULTS.parent / "README.md"
     begin, end = f"<!-- {name} -->", f"<!-- /{name} -->"
     head, found, rest = path.read_text(encoding="utf-8").partition(begin)

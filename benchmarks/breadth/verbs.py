@@ -70,7 +70,7 @@ def _options() -> argparse.Namespace:
     parser.add_argument("--loopback", action="store_true", help="no lab and no root: all servers run on this machine")
     parser.add_argument("--checkout", type=Path, default=ROOT, help="time another checkout, with our dependencies")
     parser.add_argument("--results", type=Path, help="the file of the results (default: in build/breadth)")
-    parser.add_argument("--keep", action="store_true", help="write benchmarks/results and benchmarks/README.md")
+    parser.add_argument("--keep", action="store_true", help="write benchmarks/results")
     options = parser.parse_args()
     options.checkout = options.checkout.resolve()
     if not (options.checkout / "src/shardwright").is_dir():

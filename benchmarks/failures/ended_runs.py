@@ -35,7 +35,7 @@ def main() -> int:
     parser.add_argument("--runs", type=int, default=100, help="for each mode")
     parser.add_argument("--minutes", type=float, default=math.inf, help="begin no run after this time")
     parser.add_argument("--records", type=Path, default=ROOT / "build/ended-runs", metavar="DIRECTORY")
-    parser.add_argument("--keep", action="store_true", help="write benchmarks/README.md and benchmarks/results")
+    parser.add_argument("--keep", action="store_true", help="write benchmarks/results")
     options = parser.parse_args()
     options.records.mkdir(parents=True, exist_ok=True)
     deadline = time.monotonic() + 60 * options.minutes

@@ -10,6 +10,7 @@ import subprocess
 import sys
 
 import pytest
+from benchmarks import common
 from tests.docs.pages import ROOT
 
 PAGE = (ROOT / "benchmarks/README.md").read_text(encoding="utf-8")
@@ -55,6 +56,24 @@ def test_the_modules_and_files_that_benchmarks_start_exist():
             files.append(name.replace(".", "/") + ".py")
         missing += [file for file in files if not (ROOT / file).exists()]
     assert missing == []
+
+
+def test_the_page_links_each_table_of_the_results():
+    tables = {path.name for path in (ROOT / "benchmarks/results").glob("*.md")}
+    assert set(re.findall(r"\(results/([\w-]+\.md)\)", PAGE)) == tables
+
+
+def test_a_kept_table_replaces_the_old_one_where_that_stands(tmp_path, monkeypatch):
+    results, page = tmp_path / "results", tmp_path / "README.md"
+    results.mkdir()
+    (results / "drill.md").write_text("old drill")
+    page.write_text("<!-- crash -->\nold crash\n<!-- /crash -->")
+    monkeypatch.setattr(common, "RESULTS", results)
+    common.write_section("drill", "new drill")
+    common.write_section("crash", "new crash")
+    head = subprocess.check_output(["git", "rev-parse", "HEAD"], cwd=ROOT, text=True, timeout=60)
+    assert re.fullmatch(rf"new drill\n\n.*commit `{head[:8]}.*\n", (results / "drill.md").read_text())
+    assert page.read_text() == "<!-- crash -->\nnew crash\n<!-- /crash -->"
 
 
 @pytest.mark.engine
