@@ -10,10 +10,14 @@ from tests.kit.fake_kubernetes.api import merged
 from tests.kit.fake_kubernetes.controllers import ENGINES, is_ready, server_of
 from tests.kit.fake_kubernetes.judge import end_faults, judging_each_moment
 from tests.kit.fake_kubernetes.operations import LIVE, RESTARTS
-from tests.kit.fake_kubernetes.runs import deployed
+from tests.kit.fake_kubernetes.runs import PASSWORDS, deployed
 
+from shardwright.app.reconcile.ending import ending_of, lines_of
 from shardwright.errors import ShardwrightError
+from shardwright.members.clients import usage
+from shardwright.model.option_words import for_helm
 from shardwright.model.run import Command
+from shardwright.spec.schema.json_schema import section_fields
 
 REPOSITORY = "mirror.example:5000/hub/valkey/valkey"
 OPEN, EXACT, PATCH = (f"{REPOSITORY}:{tag}-alpine" for tag in ("9.1", "9.1.2", FIXED))
@@ -177,7 +181,76 @@ def test_the_patch_waits_for_a_run_without_other_changes():
 def test_a_setting_that_a_run_sets_back_is_another_change():
     deployment = insecure()
     deployment.kubernetes.server("cache-server-1").settings["maxmemory"] = "500000000"
+    warnings = {finding.code: finding.message for finding in deployment.deploy(dry=True).preview.warnings}
+    assert "other changes" in warnings["roll-put-off"]
     assert_untouched(deployment, deployment.deploy().report, "other changes")
+
+
+def set_by_hand(deployment):
+    for pod in deployment.kubernetes.with_servers:
+        deployment.kubernetes.server(pod).settings["notify-keyspace-events"] = "xE"
+
+
+def connect_user_made_by_hand(deployment):
+    server = deployment.kubernetes.server(deployment.kubernetes.replica())
+    with server.network.connect(server.at, None, password=PASSWORDS["PASSWORD"]) as operator:
+        assert operator.call("ACL", "SETUSER", "reports", "on", f">{PASSWORDS['NEXT']}", "~*", "+@read") == "OK"
+    return server.network.connect(server.at, None, "reports", PASSWORDS["NEXT"])
+
+
+@pytest.mark.parametrize(("mode", "verb"), [("cluster", "deploy"), ("sentinel", "reconcile")])
+def test_the_patch_waits_until_a_setting_made_by_hand_is_declared(mode, verb):
+    deployment, declared = insecure(mode), {"settings": {"notify-keyspace-events": "xE"}}
+    set_by_hand(deployment)
+    preview = deployment.deploy(dry=True)
+    assert not preview.changed
+    assert [finding.code for finding in preview.preview.warnings] == ["roll-put-off"]
+    assert_untouched(deployment, getattr(deployment, verb)().report, 'write  notify-keyspace-events: "xE"  under')
+    assert trials(deployment) == []
+    for _ in range(2):
+        getattr(deployment, verb)(declared)
+    assert versions(deployment) == {FIXED}
+
+
+def test_naming_the_patch_gives_a_setting_made_by_hand_up():
+    deployment = insecure()
+    set_by_hand(deployment)
+    assert_untouched(deployment, deployment.deploy().report, f"write {PATCH} into kubernetes.image")
+    deployment.deploy(image(PATCH))
+    assert versions(deployment) == {FIXED}
+
+
+def test_the_watcher_waits_for_a_setting_made_by_hand_too():
+    deployment = without_watchers(deployed("sentinel", image(EXACT)))
+    set_by_hand(deployment)
+    assert_untouched(deployment, deployment.deploy().report, "notify-keyspace-events", EXACT)
+
+
+def test_a_user_made_by_hand_holds_the_patch_only_while_it_has_a_connection():
+    deployment = insecure()
+    with connect_user_made_by_hand(deployment) as connection:
+        report = deployment.reconcile().report
+        assert_untouched(deployment, report, 'write  "reports": {role: app, acl: ')
+        assert PASSWORDS["NEXT"] not in put_off(report)[0]
+        assert connection.open
+    report = deployment.reconcile().report
+    assert "user-kept" in [finding.code for finding in report.findings]
+    assert_patched(deployment)
+
+
+def test_a_user_made_by_hand_holds_the_patch_if_the_clients_cannot_be_listed(monkeypatch):
+    deployment = insecure()
+    connect_user_made_by_hand(deployment).close()
+    monkeypatch.setattr(usage, "MOST_CLIENTS", -1)
+    assert_untouched(deployment, deployment.deploy().report, "the user reports")
+
+
+def test_the_status_of_the_reconciler_has_the_lines_that_end_the_wait():
+    deployment = insecure()
+    set_by_hand(deployment)
+    ending = ending_of(deployment.reconcile(), "1").worded(for_helm("token", "cache", "default", section_fields()))
+    status = "\n".join(lines_of(ending.warnings))
+    assert 'write  notify-keyspace-events: "xE"  under cluster.settings in values.yaml' in status
 
 
 def test_a_run_that_may_not_restart_leaves_it():

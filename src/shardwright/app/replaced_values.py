@@ -6,6 +6,7 @@ from collections.abc import Collection, Iterable, Mapping
 from dataclasses import dataclass, field, replace
 
 from shardwright.errors import ShardwrightError
+from shardwright.members.clients.control.read_usage import read_usage
 from shardwright.members.replaced.changed_defaults import ended_defaults
 from shardwright.members.replaced.control.read_live_servers import read_live_servers
 from shardwright.members.replaced.live_servers import Effects, LiveServer, effects_of
@@ -18,6 +19,7 @@ from shardwright.model.seat import Seat
 from shardwright.model.servers import Servers
 from shardwright.platforms.platform import Platform
 from shardwright.server.deployed_file import DeployedFile
+from shardwright.server.replies import printable
 
 
 @dataclass
@@ -60,3 +62,44 @@ class ReplacedValues:
         settings = replaced_settings(topology, self.servers, effects)
         settings += ended_defaults(topology, self.servers, effects)
         return [*settings, *replaced_rights(context.security, self.servers, effects)]
+
+    def losses(
+        self, roll: Iterable[Step], asked: Iterable[Step], topology: Servers, platform: Platform, context: RunContext
+    ) -> dict[str, str] | None:
+        """See `RunFacts.losses`; None if a server does not answer. It reads the servers as they are now.
+
+        What the steps that somebody has `asked` for end anyway is no loss of the `roll`.
+        """
+        if context.rotation is None:
+            return {}
+        anyway = effects_of(asked)
+        restarted = effects_of(roll).restarted.intersection((*topology.nodes, *topology.spares)) - anyway.restarted
+        seats = restarted.union(topology.nodes)
+        servers = read_live_servers(seats, context.rotation, self.read_files(topology, platform))
+        if not restarted <= servers.keys():
+            return None
+        effects, losses = Effects(restarted), {}
+        overwritten = {name for _, name in anyway.settings}
+        for finding in replaced_settings(topology, servers, effects):
+            if finding.subject not in overwritten:
+                losses.setdefault(f"the setting {finding.subject}", finding.hint)
+        reset = {name for _, name in anyway.users}
+        users = [one for one in replaced_rights(context.security, servers, effects) if one.subject not in reset]
+        connected = _connected_users(servers, context) if users else None
+        for finding in users:
+            # If a server does not list its clients, any user may have some.
+            if connected is None or finding.subject in connected:
+                losses.setdefault(f"the user {finding.subject}", finding.hint)
+        return losses
+
+
+def _connected_users(seats: Collection[Seat], context: RunContext) -> set[str] | None:
+    """The users with a connection to any of these servers; None if that is unknown."""
+    usages = read_usage(seats, context.transport)
+    names: set[str] = set()
+    for seat in seats:
+        users = usages[seat].users if seat in usages else None
+        if users is None:
+            return None
+        names.update(map(printable, users))
+    return names

@@ -165,13 +165,14 @@ HELM_PHRASES = {
 
 _VARIABLE_SOURCE = re.compile(r"\{env: \w+\}(?:(?:,| or) \{(?:file|command): [^}]*\})*")
 _TYPED_VARIABLE = re.compile(r"read -rs (\w+) && export \w+  and type it; in a pipeline, make it a secret")
-_SNIPPET = re.compile(r"(?<=  )([a-z_]+)(?=: \S)|(?<=\bunder )users\b")
+_SNIPPET = re.compile(r"(?<=  )([a-z_]+)(?=: \S)|(?<=\bunder )(?:users|settings|persistence)\b")
 """Perhaps a top-level field of cluster.yml, in a line that the user is to write."""
 
 
 def with_secrets(text: str) -> str:
     """For the pods of the chart, which get their passwords from Secrets."""
     text = _TYPED_VARIABLE.sub(r"write {secret: NAME/KEY} instead; or put \1 into env or envFrom in values.yaml", text)
+    text = re.sub(r"(?<=put its password into )\w+", "that Secret", text)
     return _VARIABLE_SOURCE.sub("{secret: NAME/KEY}", text)
 
 

@@ -10,7 +10,7 @@ from pathlib import Path
 
 import pytest
 import redis
-from tests.kit.projects.environments import CANARY, Result, client
+from tests.kit.projects.environments import CANARY, NEXT, Result, client
 from tests.kit.projects.local_cluster import STANDALONE, Local, claimed, read_until
 
 from shardwright.platforms.hosts.bundle.archive import describe, read_bundle, read_manifest, write_bundle
@@ -83,6 +83,44 @@ def test_a_cluster_gets_the_patch_from_the_first_deploy_without_other_changes(tm
         with redis.RedisCluster("127.0.0.1", local.ports[0], password=CANARY) as keys:
             assert keys.mget_nonatomic([f"key-{number}" for number in range(100)]) == [b"%d" % n for n in range(100)]
         assert local.shardwright("deploy", ".").changed_nothing
+
+
+@pytest.mark.long
+def test_the_patch_waits_until_the_lines_of_its_warning_declare_what_was_made_by_hand(
+    tmp_path, monkeypatch, earlier_bundle
+):
+    with claimed(tmp_path / "cache") as local:
+        deploy_earlier(local, local.spec(), earlier_bundle)
+        for port in local.ports:
+            with closing(client("127.0.0.1", port)) as server:
+                server.config_set("notify-keyspace-events", "Ex")
+                for user in ("reports", "unused"):
+                    server.execute_command("ACL", "SETUSER", user, "on", f">{NEXT}", "~*", "+@read", "+info")
+        pids = local.pids()
+        with closing(redis.Redis("127.0.0.1", local.ports[0], username="reports", password=NEXT)) as monitor:
+            monitor.info()
+            for verb in ("plan", "deploy"):
+                waiting = local.shardwright(verb, ".")
+                assert waiting.code == 0, waiting
+                assert "by hand: the setting notify-keyspace-events, the user reports " in text_of(waiting)
+                assert NEXT not in text_of(waiting)
+                assert local.pids() == pids
+                assert installed(local) == OLD
+
+            lines = {part: line for line, part in re.findall(r"keep it, write (.*?) under (\w+)", text_of(waiting))}
+            variables = local.environ() | {"REPORTS_PASSWORD": NEXT}
+            monkeypatch.setattr(local, "environ", variables.copy)
+            local.write(local.spec(f"settings:\n  {lines['settings']}\nusers:\n  {lines['users']}"))
+            for _ in range(2):
+                roll = local.shardwright("deploy", ".")
+                assert roll.proved, roll
+        assert OLD not in running(local.ports, "valkey_version")
+        assert "the user unused was made on" in text_of(roll)
+        for port in local.ports:
+            with closing(client("127.0.0.1", port)) as server:
+                assert server.config_get("notify-keyspace-events") == {"notify-keyspace-events": "xE"}
+            with closing(redis.Redis("127.0.0.1", port, username="reports", password=NEXT)) as monitor:
+                assert monitor.dbsize() == 0
 
 
 @pytest.mark.long

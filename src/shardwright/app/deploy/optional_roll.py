@@ -5,7 +5,7 @@ It comes after the proof. Only then is it a fact that all members are healthy, a
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Iterable
 from dataclasses import replace
 
 from shardwright.app.preview import Preview
@@ -15,7 +15,7 @@ from shardwright.errors import ShardwrightError
 from shardwright.members.run_context import RunContext
 from shardwright.members.settings.optional_roll import RunFacts, obstacle, put_off
 from shardwright.model.deploy_stage import DeployStage
-from shardwright.model.plan import Hazard, Restart, Step, steps_of
+from shardwright.model.plan import Plan, Restart, Step, steps_of
 from shardwright.model.report import Finding
 from shardwright.modes.mode import PlanPreview
 from shardwright.ports import Supervisor
@@ -38,7 +38,7 @@ def roll_if_due(session: Session, deploy_servers: Callable[[RunContext], object]
     if roll.gains:
         has_changed = bool(session.steps.words or any(session.platform.changes()) or proof.postponed)
         facts = replace(facts, changes_more=has_changed or roll.has_other_changes)
-        warnings = _decide(session, roll, facts)
+        warnings = _decide(session, roll, facts, Plan())
     if roll.gains and not warnings:
         session.enter(DeployStage.FINISH)
         supervisor = roll.install()
@@ -59,7 +59,7 @@ def preview_roll(session: Session, preview: Preview) -> Preview:
         if not obstacle(facts):
             with session.context() as context:
                 facts = replace(facts, is_healthy=session.mode.status(context).healthy)
-        warnings = _decide(session, roll, facts, plan.hazards if plan is not None else ())
+        warnings = _decide(session, roll, facts, plan or Plan())
     if roll.gains and not warnings:
         with session.context() as context:
             servers = _plan(session, context, roll)
@@ -90,16 +90,20 @@ def _offer(session: Session, steps: Iterable[Step], facts: RunFacts, *, is_previ
     return site.optional_roll(restarted, asks_hosts=not is_urgent, is_preview=is_preview)
 
 
-def _decide(
-    session: Session, roll: OptionalRoll, facts: RunFacts, other_hazards: Sequence[Hazard] = ()
-) -> list[Finding]:
-    """The warning if the roll is put off. Otherwise none, and the roll has obtained what it can."""
+def _decide(session: Session, roll: OptionalRoll, facts: RunFacts, asked: Plan[Step]) -> list[Finding]:
+    """The warning if the roll is put off. Otherwise none, and the roll has obtained what it can.
+
+    `asked` is the plan that comes before the roll, if it is not carried out yet.
+    """
     # Even a run with other changes plans the roll: it must not promise what the next deploy would put off again.
     if not obstacle(replace(facts, changes_more=False)):
         try:
             with session.context() as context:
-                hazards = _plan(session, context, roll).made.hazards
-            facts = replace(facts, hazards=[hazard for hazard in hazards if hazard not in other_hazards])
+                plan, servers = _plan(session, context, roll).made, session.environment.servers
+                replaced = session.announcements.replaced
+                losses = replaced.losses(plan.steps, asked.steps, servers, session.platform, context)
+            hazards = [hazard for hazard in plan.hazards if hazard not in asked.hazards]
+            facts = replace(facts, hazards=hazards, losses=losses or {}, is_healthy=losses is not None)
         except ShardwrightError as error:
             if not facts.changes_more:  # otherwise, servers that the run has yet to start may be the cause
                 facts = replace(facts, failure=f"{error.message} [{error.code}]")

@@ -19,8 +19,8 @@ NAMED_ERRORS = 5
 NAMED_NOTES = 20
 RISKS = ("host-loss-fatal", "rack-loss-fatal", "zone-loss-fatal", "no-failover", "writes-without-replica")
 """A report only notes these if no deploy can help. But nobody reads it here, and a lost node may be the cause."""
-WITH_HINT = ("newer-files-aside",)
-"""Warnings that only a command ends, whose arguments the user can't guess."""
+WITH_HINT = ("newer-files-aside", "roll-put-off")
+"""Warnings that only a command or an edit ends, which the user can't guess."""
 
 
 @dataclass(frozen=True, slots=True)

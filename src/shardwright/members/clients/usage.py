@@ -75,6 +75,7 @@ class Usage:
         readonly_calls: how often clients have sent READONLY since its start, if it is a replica. That also shows readers
             which connect for each call. shardwright sends a SELECT with each of its own, so those are taken off.
         query_calls: how often the queries of modules that ask all shards have run since its start.
+        users: those of all its connections, also of monitoring; None if they were not listed.
     """
 
     is_primary: bool = True
@@ -87,6 +88,7 @@ class Usage:
     unlisted: int = 0
     readonly_calls: int = 0
     query_calls: int = 0
+    users: frozenset[str] | None = None
 
     @classmethod
     def of(cls, info: Mapping[str, str]) -> Usage:
@@ -120,7 +122,8 @@ class Usage:
             drivers[SIDEKIQ if not driver.name and _origin(client) in workers else driver] += 1
             if not self.is_primary and _reads(client):
                 readers += 1
-        return replace(self, drivers=dict(drivers), readers=readers, unlisted=0)
+        users = frozenset(client.get("user", "") for client in _clients(client_list))
+        return replace(self, drivers=dict(drivers), readers=readers, unlisted=0, users=users)
 
 
 def worker_databases(client_list: str) -> list[int]:
@@ -128,9 +131,12 @@ def worker_databases(client_list: str) -> list[int]:
     return sorted({_number(client, "db") for client in _applications(client_list) if _fetches_jobs(client)})
 
 
+def _clients(client_list: str) -> list[dict[str, str]]:
+    return [dict(word.partition("=")[::2] for word in line.split()) for line in client_list.splitlines()]
+
+
 def _applications(client_list: str) -> list[dict[str, str]]:
-    clients = (dict(word.partition("=")[::2] for word in line.split()) for line in client_list.splitlines())
-    return [client for client in clients if _is_application(client)]
+    return [client for client in _clients(client_list) if _is_application(client)]
 
 
 def _fetches_jobs(client: Mapping[str, str]) -> bool:

@@ -8,11 +8,12 @@ No consent counts here. An `--allow` that stands in a pipeline was given for ano
 
 from __future__ import annotations
 
-from collections.abc import Sequence
-from dataclasses import dataclass
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, field
 
 from shardwright.model.plan import Hazard
 from shardwright.model.report import Finding, Severity
+from shardwright.model.wording import listed
 
 WATCHER = "the watcher that keeps a cut-off primary's last writes"
 
@@ -30,6 +31,7 @@ class RunFacts:
         changes_more: whether the run changes anything else.
         is_awaited: whether a reconciler becomes Ready only with this run. Helm may give up, and roll back, meanwhile.
         hazards: those of the roll's own plan, whether they are allowed or not.
+        losses: what its restarts would take from clients, such as ``the user shop``, with the hint that keeps each.
         failure: why the patch can't be had, or why the roll has no plan, in words; empty if nothing says so.
     """
 
@@ -41,15 +43,18 @@ class RunFacts:
     changes_more: bool = False
     is_awaited: bool = False
     hazards: Sequence[Hazard] = ()
+    losses: Mapping[str, str] = field(default_factory=dict)
     failure: str = ""
 
 
 def obstacle(facts: RunFacts) -> str:
     """Why the roll is put off, in words; empty if this run rolls."""
-    # These two come first: the next deploy would meet them again.
+    # These three come first: the next deploy would meet them again.
     if facts.hazards:
         first = facts.hazards[0]
         return f"{first.harm} [{first.code}]"
+    if facts.losses:
+        return f"it would drop what was made by hand: {listed(facts.losses)}"
     if facts.failure:
         return facts.failure
     if facts.restores:
@@ -84,6 +89,8 @@ def put_off(name: str, gains: Sequence[str], facts: RunFacts, *, way_out: str) -
     message = f"the rolling restart for {' and for '.join(gains)} is put off: {why}"
     if facts.hazards or facts.failure:
         hint = way_out
+    elif facts.losses:
+        hint = "\n- ".join(("declare what clients need:", *facts.losses.values(), f"or give it up: {way_out}"))
     else:
         hint = "the next whole deploy does it, if all members are healthy and it has no other changes"
     return Finding("roll-put-off", Severity.WARNING, name, message, hint)
