@@ -119,10 +119,10 @@ def test_a_restored_primary_leads_and_the_run_names_the_later_base_which_does_no
 
     done = cluster.run("deploy")
     assert done.proved, done
-    assert "[newer-files-aside]" in done.out
+    assert "[shard-data]" in done.out
     files = sets_of(data_of(made, replica))[-1]
     assert not (files / "reported").exists()
-    source = advised("newer-files-aside", done.out, "here:")
+    source = advised("shard-data", done.out, "here:")
     imported = cluster.run(f"import --from {source} --allow overwrites-keys")
     assert imported.code == 0, imported
     assert cluster.values() == NEW

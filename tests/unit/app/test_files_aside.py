@@ -23,6 +23,7 @@ STALE = Start(WRITTEN + 60, Position(WRITTEN - 60, history="ours", offset=100))
 """A start of the primary with less than the set ``new`` has, and with more than ``old`` has."""
 RESTARTED = Start(WRITTEN + 600, Position(WRITTEN + 500, history="later", offset=9))
 WARNING = ("newer-files-aside", "new")
+NOTE = ("shard-data", "new")
 
 
 class Shard:
@@ -88,13 +89,37 @@ def test_a_base_stays_if_the_log_of_the_primary_ends_long_before(shard, seconds_
     replace_facts(shard, f"aof {WRITTEN}.5 0 sum 254 2.incr.aof")
     log_end = WRITTEN - seconds_later
     shard.start = Start(WRITTEN + 60, Position(log_end, log_end, by_write=True))
-    assert (WARNING in shard.report()) == ("new" not in expiring)
+    findings = shard.report()
+    assert WARNING not in findings
+    assert (NOTE in findings) == ("new" not in expiring)
     assert shard.expiring() == expiring
+
+
+@pytest.mark.parametrize(("base_size", "expires"), [(500, True), (400, False)])
+def test_a_base_of_the_same_moment_expires_only_if_it_has_the_size_of_the_loaded_one(shard, base_size, expires):
+    replace_facts(shard, f"aof {WRITTEN}.5 0 sum 254 2.incr.aof", f"base {base_size} {WRITTEN} {WRITTEN}.5")
+    shard.start = Start(WRITTEN + 60, Position(WRITTEN, WRITTEN, at_least=0.0, base_size=500))
+    assert WARNING not in shard.report()
+    assert ("new" in shard.expiring()) == expires
+
+
+@pytest.mark.parametrize("started", [WRITTEN - 60, WRITTEN + 60], ids=["while the primary ran", "before its start"])
+def test_the_time_of_a_copy_shows_neither_newer_nor_older_writes(shard, started):
+    replace_facts(shard, f"aof {WRITTEN}.5 90 sum 254 2.incr.aof", f"base 500 {WRITTEN - 900} {WRITTEN}.5")
+    shard.start, shard.uptime = Start(started, log_until(WRITTEN - 600)), time.time() - started
+    assert NOTE in shard.report()
+    assert "new" not in shard.expiring()
+
+
+def test_files_from_a_clock_that_was_ahead_are_not_older_than_an_empty_start(shard):
+    replace_facts(shard, f"aof {time.time() + 3600} 90 sum 254 2.incr.aof")
+    shard.start = Start(WRITTEN, None)
+    assert NOTE in shard.report()
 
 
 def test_a_later_snapshot_stays_if_the_primary_has_started_without_an_offset(shard):
     shard.start = Start(WRITTEN + 60, Position(WRITTEN - 60, WRITTEN - 60))
-    assert WARNING in shard.report()
+    assert NOTE in shard.report()
     assert "new" not in shard.expiring()
 
 

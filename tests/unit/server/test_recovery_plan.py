@@ -7,6 +7,7 @@ from __future__ import annotations
 
 from copy import deepcopy
 from dataclasses import dataclass, replace
+from math import inf
 from types import SimpleNamespace
 
 import pytest
@@ -35,6 +36,9 @@ TRAITS = {
     "linked": {"heard": True, "linked": True},
     "lagged": {"heard": True, "behind": 600},
     "rolled-back": {"position": OLD, "start": Start(2500, OLD)},
+    "began-empty": {"start": Start(2500, None)},
+    "held": {"start": Start(inf, None)},
+    "copied-files": {"position": Position(2000, 2000, by_write=True, at_least=0.0)},
     "crashed": {"crashed": True},
     "waits": {"crashed": True, "waiting": "a replica is silent"},
     "silent": {"unknown": "no answer"},
@@ -92,6 +96,11 @@ USUAL = {
     "rivals need a choice": Row("rolled-back runs, new", refuses="primary-unclear", hint="--primary b "),
     "so do replicas that can't be compared": Row("empty, undated, new", refuses="primary-unclear", hint="--primary c "),
     "the chosen one of them leads": Row("empty, undated, new", "choose-b discards-writes", does="aside c | promote b"),
+    "an unknown age makes no rival": Row("new runs began-empty, undated runs"),
+    "nor does the time of a copy": Row("rolled-back runs, copied-files"),
+    "but any data may predate a held primary": Row(
+        "new runs held, undated runs", refuses="primary-unclear", hint="--primary b "
+    ),
     "a choice needs consent": Row("rolled-back runs, new", "choose-b", **ASKS),
     "linked replicas stop before their primary": Row(
         "rolled-back runs, new, old runs linked", "choose-b discards-writes", does="aside c, aside a | promote b"

@@ -46,7 +46,7 @@ def test_a_silent_server(reason, disk, member):
 
 
 LINKED = {"follows": PRIMARY, "linked": True, "link_age": 0.0, "replicated": 7}
-SYNCED = {"linked": True, "heard": True, "replicated": 7, "loaded": None}
+SYNCED = {"linked": True, "heard": True, "replicated": 7, "loaded": None, "start": None}
 
 
 @pytest.mark.parametrize(
@@ -56,6 +56,7 @@ SYNCED = {"linked": True, "heard": True, "replicated": 7, "loaded": None}
         ({}, {"position": None}, {"position": IN_MEMORY}),
         (LINKED, {}, {"position": IN_MEMORY, **SYNCED}),
         ({**LINKED, "aof_enabled": True}, {}, {"position": BOTH, **SYNCED}),
+        ({"replicated": 7}, {}, {"position": BOTH, "replicated": 7, "loaded": None, "start": None}),
         ({"follows": PRIMARY}, {}, {"position": ON_DISK}),
         ({"follows": PRIMARY}, {"start": None, "replica_start": START}, {"start": None}),
         (

@@ -17,7 +17,7 @@ from contextlib import suppress
 from shardwright.app.session import Session
 from shardwright.errors import ShardwrightError
 from shardwright.members.replication.positions import SAME_WRITES, Order, compare_histories
-from shardwright.members.replication.recovery import STALE, may_have_been_missed, was_missed
+from shardwright.members.replication.recovery import STALE, was_missed
 from shardwright.members.replication.survey import Member, ShardSurvey
 from shardwright.model.disk import Disk, Position
 from shardwright.model.kept_set import KeptSet, Verdict
@@ -56,11 +56,6 @@ def _newer_sets(shard: ShardSurvey, member: Member, verdicts: Mapping[KeptSet, V
             )
         elif is_comparable and was_missed(member.aside[path], primary.loaded):
             texts[path] = f"{primary.name} has started from a stale disk. {member.name} keeps newer files in {path}"
-        elif is_comparable and _may_be_newer(member, path, primary):
-            texts[path] = (
-                f"{member.name} keeps files in {path} that may have writes which {primary.name} lacks. "
-                "Their times don't show which copy is newer: a rewrite, a full sync or `cp` changes them, too"
-            )
         elif member is primary and _was_loaded(member.aside[path], primary):
             continue  # this copy leads after all
         # The primary has restarted or was replaced since a run has compared them.
@@ -92,9 +87,10 @@ def _is_contained(position: Position, shard: ShardSurvey) -> bool:
         return False
     # The primary has run since before the last write, so it has sent or received that write. The guard concludes the same.
     running_since = time.time() - primary.uptime
-    if position.by_write and position.written > running_since + SAME_WRITES + position.error:
+    is_dated = position.by_write and not position.is_upper_bound
+    if is_dated and position.written > running_since + SAME_WRITES + position.error:
         return True
-    if loaded is None:
+    if loaded is None or loaded.is_upper_bound:
         return False
     # Both copies end at about the same time, as after an outage. That leaves no time for a stale start in between.
     lead = position.written - loaded.written
@@ -112,11 +108,6 @@ def _is_of_shard(position: Position, shard: ShardSurvey) -> bool:
         return bool(position.slots & loaded.slots)
     # A new shard has got some slots of other shards, with their keys. The successor of a lost primary has most of them.
     return 2 * len(position.slots & shard.slots) > len(position.slots)
-
-
-def _may_be_newer(member: Member, path: str, primary: Member) -> bool:
-    """A set that a run has let expire was compared with an earlier start, which knew more."""
-    return path not in member.reported and may_have_been_missed(member.aside[path], primary.loaded)
 
 
 def _set_of(member: Member, path: str) -> KeptSet:
@@ -181,7 +172,7 @@ def look_at_disks(session: Session, hosts: Collection[str]) -> Mapping[Seat, Dis
 
 
 def _uncompared_files(shards: Iterable[ShardSurvey], verdicts: Collection[KeptSet]) -> Iterator[Finding]:
-    """Name each set without a verdict. After a failover or a second start, nothing shows what has replaced it."""
+    """Name each set without a verdict. A rewrite hides its age, and a failover or a second start what has replaced it."""
     for shard in shards:
         for member in shard.members:
             for path, position in member.aside.items():
@@ -194,4 +185,9 @@ def _uncompared_files(shards: Iterable[ShardSurvey], verdicts: Collection[KeptSe
 def _was_loaded(position: Position, primary: Member) -> bool:
     """Whether the primary has started with files that end at the same moment."""
     loaded = primary.loaded.position if primary.loaded is not None else None
-    return loaded is not None and abs(loaded.written - position.written) <= SAME_WRITES
+    if loaded is None:
+        return False
+    # A rewrite or `cp` can give different data the same time.
+    if loaded.is_upper_bound and (loaded.base_size, loaded.tail) != (position.base_size, position.tail):
+        return False
+    return abs(loaded.written - position.written) <= SAME_WRITES

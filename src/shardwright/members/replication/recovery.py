@@ -12,6 +12,7 @@ from __future__ import annotations
 from collections.abc import Collection, Iterator, Sequence
 from dataclasses import dataclass, replace
 from datetime import UTC, datetime
+from math import inf
 
 from shardwright.errors import about
 from shardwright.members.replication.positions import SAME_WRITES, Order, compare, compare_histories, contains
@@ -207,27 +208,15 @@ def was_missed(position: Position, start: Start | None) -> bool:
     if start is None or position.blank:
         return False
     if start.position is None:
-        return position.written < start.time
+        # Data of unknown age may have come from this very primary, unless that is held, and so has fed nobody.
+        return position.written < start.time if position.written else start.time == inf
     by_history = compare_histories(position, start.position)
     if by_history is not Order.UNKNOWN:
         return by_history is Order.NEWER
-    if not position.by_write or not start.position.written:
+    if not position.by_write or position.is_upper_bound or not start.position.written:
         return False
     margin = SAME_WRITES + position.error + start.position.error
     return start.position.complete + margin < position.written < start.time
-
-
-def may_have_been_missed(position: Position, start: Start | None) -> bool:
-    """Whether files are much later than those with which the primary has started, and only upper bounds compare them."""
-    if start is None or start.position is None or position.blank:
-        return False
-    loaded = start.position
-    # A snapshot is compared by its offset, but an append-only file has none.
-    lacks_offsets = position.from_snapshot and not loaded.history
-    if not (lacks_offsets or _is_undecided(position, loaded)):
-        return False
-    complete = loaded.complete if loaded.at_least is None else loaded.at_least
-    return complete + STALE < position.written < start.time
 
 
 def _is_undecided(one: Position, other: Position) -> bool:

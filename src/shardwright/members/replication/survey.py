@@ -67,7 +67,7 @@ class Member:
         pending: whether it is unknown only until the run has prepared its host.
         damage: why it can't start from its files; empty if it can.
         crashed: whether it is down, and has not ended in order.
-        start: its last start, if it started as a primary.
+        start: its last start, if it started as a primary, and is not known to have copied another member since.
         follows: whether it is a replica of the shard's primary, and not of an earlier one.
         linked: whether it has a link to that primary now.
         heard: whether it has had one since its start. Only such a replica is elected.
@@ -174,8 +174,10 @@ def member_at(seat: Seat, answer: ServerAnswer | Silence, disk: Disk) -> Member:
         still_persists=disk.still_persists,
     )
     if isinstance(answer, ServerAnswer):
-        loaded = None if answer.replicated else disk.start or disk.replica_start
-        return _answering(replace(member, loaded=loaded, replicated=answer.replicated), answer)
+        # Once it has copied another member, the files of its start say nothing about its data.
+        if answer.replicated:
+            return _answering(replace(member, start=None, replicated=answer.replicated), answer)
+        return _answering(replace(member, loaded=disk.start or disk.replica_start), answer)
     if answer.reason == "loading" and not disk.unknown:
         return replace(member, running=True)
     if not is_down(answer):
