@@ -61,10 +61,18 @@ groups:
           summary: "{{ $labels.cluster }}: {{ $value }} of its servers are not among the targets of Prometheus"
           action: shardwright status
 
+      # In a cluster, Valkey 9 also counts errors when it loads old slot moves. There, a command with data must have failed, too.
+      # Each Valkey gives the redis_version 7.2.4. Older exporters have no valkey_version.
       - alert: RedisReplicaDiffers
         expr: >-
           redis_unexpected_error_replies > 0
           and on (namespace, instance) redis_instance_info{role="slave"}
+          unless on (namespace, instance) (
+          redis_instance_info{redis_version="7.2.4", valkey_version!~"[78][.].*"}
+          and on (namespace, instance) redis_cluster_enabled == 1
+          unless on (namespace, instance)
+          redis_commands_failed_calls_total{cmd=~"[a-z]*(add|claim|decr|del|flush|incr|insert|merge|move|pop|push|rem|rename|set|store|trim)[a-z-]*|append|bitfield|bitop|copy|georadius(bymember)?|h?getex|h?p?expire(at)?|h?persist|select|sort|swapdb|unlink|xack|xgroup.*|function.(delete|flush|load|restore)|.*[.].*"} > 0
+          )
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.instance }} could not run commands of its primary, so it has other data"

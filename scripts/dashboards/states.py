@@ -21,6 +21,8 @@ from scripts.dashboards.queries import (
     selected,
 )
 
+from shardwright.members.replication.failed_commands import REPLICATED
+
 GREEN, BLUE, ORANGE, RED, NEUTRAL = "green", "blue", "orange", "red", "text"
 
 
@@ -54,7 +56,14 @@ _ANSWERING = f"{members('redis_up')} == 1"
 _SILENT = f"{every('up')} unless on (host, instance) {every('redis_up')} == 1"
 _NOT_SAVING = f"{members('redis_rdb_last_bgsave_status')} == 0 or {members('redis_aof_last_write_status')} == 0"
 _LOADING = f"{members('redis_loading_dump_file')} == 1"
-_DIFFERS = f"{members('redis_unexpected_error_replies')} > 0 and on (host, instance) {REPLICAS}"
+# As in the alert RedisReplicaDiffers: the errors of Valkey 9 in a cluster count only together with a failed write.
+_VALKEY_9 = members("redis_instance_info", 'redis_version="7.2.4"', 'valkey_version!~"[78][.].*"')
+_FAILED_WRITES = members("redis_commands_failed_calls_total", f'cmd=~"{REPLICATED}"')
+_DIFFERS = (
+    f"{members('redis_unexpected_error_replies')} > 0 and on (host, instance) {REPLICAS}"
+    f" unless on (host, instance) ({_VALKEY_9} and on (host, instance) {members('redis_cluster_enabled')} == 1"
+    f" unless on (host, instance) {_FAILED_WRITES} > 0)"
+)
 _NO_EVICTION = members("redis_instance_info", 'maxmemory_policy="noeviction"')
 _FULL = f"{MEMORY_SHARE} > 0.9 and on (host, instance) {_NO_EVICTION}"
 _IN_SYNC = _per_shard(f"{members('redis_connected_slave_lag_seconds', ONLINE)} < 10")

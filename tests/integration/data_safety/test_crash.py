@@ -8,7 +8,7 @@ import shutil
 import signal
 import subprocess
 import time
-from contextlib import suppress
+from contextlib import closing, suppress
 from dataclasses import replace
 from pathlib import Path
 
@@ -17,10 +17,17 @@ from redis import ResponseError
 from tests.kit.engines.releases import releases
 from tests.kit.failures.oom_killer import kill_for_memory
 from tests.kit.loopback.crash_cluster import EVERYSEC, PASSWORD, SNAPSHOTS, Cluster, alive, cluster, text
-from tests.kit.loopback.servers import bundled_binary
+from tests.kit.loopback.servers import LocalAddresses, bundled_binary
 from tests.kit.traffic.write_gap import gap_of
 from tests.kit.waiting import wait_for
 
+from shardwright.adapters.clock import RealClock
+from shardwright.adapters.resp import RespTransport
+from shardwright.app.environment import topology_of
+from shardwright.members.replication.control.compare_replicas import replica_findings
+from shardwright.members.run_context import RunContext
+from shardwright.model.login import Login
+from shardwright.model.secret import Secret
 from shardwright.spec.model import Persistence
 
 pytestmark = [pytest.mark.engine, pytest.mark.independent]
@@ -333,6 +340,58 @@ def test_a_stop_hands_nothing_over_to_a_replica_that_lacks_keys(tmp_path):
         assert made.role(3) == "slave"
         made.start(0)
         assert made.lost() == 0
+
+
+def move_slots(made: Cluster, last: int, source: int, target: int) -> None:
+    """Move the slots from 0 to `last` atomically."""
+    target_id = text(made.client(target).execute_command("CLUSTER MYID"))
+    made.client(source).execute_command("CLUSTER MIGRATESLOTS SLOTSRANGE", 0, last, "NODE", target_id)
+
+    def has_moved(number: int) -> bool:
+        owners = (row["node_id"] for row in made.view(number).values() if any(r[0] == "0" for r in row["slots"]))
+        return list(owners) == [target_id]
+
+    wait_for(lambda: all(has_moved(n) for n in range(6)), "all know the new owner")
+
+
+def differing(made: Cluster, replica: int, primary: int) -> str:
+    """How a run says that the replica differs; empty if it does not."""
+    seats = {seat.name.rpartition(":")[2]: seat for seat in topology_of(made.made.spec).nodes}
+    links = {seats[str(made.first + replica)]: seats[str(made.first + primary)]}
+    with closing(RespTransport(LocalAddresses(), Login(Secret(PASSWORD)))) as transport:
+        (finding,) = replica_findings("cache", links, RunContext(transport, RealClock()), deep=False)
+    return "" if finding.code == "replicas-match" else finding.message
+
+
+def test_errors_from_loading_slot_moves_hinder_no_handover_but_a_failed_write_does(tmp_path):
+    """At a start, Valkey 9 fails to replay an import whose slots now belong to two shards."""
+    with cluster(tmp_path / "host", bundled_binary(), EVERYSEC) as made:
+        made.write(1, 50)
+        move_slots(made, 1, source=0, target=1)
+        move_slots(made, 0, source=1, target=2)
+        for number, primary in ((4, 1), (1, 4)):
+            made.must("stop", number)
+            assert made.role(primary) == "master"
+            made.start(number)
+            made.settle()
+            assert made.client(number).info("stats")["unexpected_error_replies"] == 2
+            with pytest.raises(ResponseError):  # a client's mistake
+                made.client(number).config_set("maxmemory", "no number")
+            assert differing(made, number, primary) == ""
+        assert made.lost() == 0
+
+        replica = made.client(1)
+        replica.config_set("cluster-replica-no-failover", "yes")  # only a handover can promote it
+        replica.config_set("replica-read-only", "no")
+        replica.flushall()
+        replica.config_set("replica-read-only", "yes")
+        # Both servers end without keys, so only the statistics tell.
+        made.client(4).rename(next(iter(made.confirmed)), "{a1}:renamed")
+        made.client(4).flushall()
+        wait_for(lambda: "cmdstat_rename" in replica.info("commandstats"), "the replica has failed to rename")
+        assert "it could not run 1 replicated command" in differing(made, 1, 4)
+        assert "has other data than this server" in made.control("stop", 4).stderr
+        assert made.role(1) == "slave"
 
 
 @pytest.mark.long

@@ -1,6 +1,7 @@
 """Replicas are compared on real servers: each kind of difference is found, and none that is not there."""
 
 import json
+import re
 import subprocess
 import threading
 import time
@@ -15,7 +16,7 @@ from tests.kit.engines.releases import NAMES, both_engines, each_release, newest
 from tests.kit.hints.advice import advised
 from tests.kit.loopback.clusters import client as made_client
 from tests.kit.loopback.clusters import lab, port_of
-from tests.kit.loopback.servers import LocalAddresses, Servers
+from tests.kit.loopback.servers import LocalAddresses, Servers, bundled_binary
 from tests.kit.ports import block
 from tests.kit.projects.environments import CANARY, client
 from tests.kit.projects.local_cluster import claimed
@@ -24,6 +25,7 @@ from tests.kit.waiting import wait_for
 from shardwright.adapters.clock import RealClock
 from shardwright.adapters.resp import RespTransport
 from shardwright.members.replication.control import compare_keys, compare_replicas
+from shardwright.members.replication.failed_commands import REPLICATED
 from shardwright.members.run_context import RunContext
 
 pytestmark = [pytest.mark.engine, pytest.mark.independent]
@@ -127,6 +129,15 @@ def test_each_kind_of_difference_is_named(tmp_path, binary):
             key = next(word for word in damage.split() if word.islower())
             assert pair.compare().message.endswith(f" '{key}' in database 3 {how}"), damage
             pair.refill()
+
+
+def test_the_pattern_of_replicated_commands_fits_the_engine(tmp_path):
+    with block(10) as ports, Servers(tmp_path, ports[:1], binary=bundled_binary(), settings=SETTINGS):
+        server = redis.Redis(port=ports[0], protocol=2, decode_responses=True)
+        names, writes = set(server.command_list()), set(server.acl_cat("write"))
+    matching = {name for name in names if re.fullmatch(REPLICATED, name)}
+    assert writes - matching == {"cluster|flushslot", "migrate", "pfdebug", "xreadgroup"}
+    assert matching - writes == {"reset", "select", "xgroup", "xgroup|help"}
 
 
 def compare_huge(pair, kind, sizes):

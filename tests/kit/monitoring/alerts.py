@@ -108,6 +108,18 @@ def promoted(series: Series) -> Series:
     return {name.replace("slave", "master") if REPLICA in name else name: value for name, value in found.items()}
 
 
+def with_errors(failed: str, *, in_cluster: int = 1, **versions: str) -> Series:
+    """A replica counts an unexpected error, and one call of the command `failed` has failed there."""
+    at = "cache-shard-2-1", "cache", "shard-2"
+    return without(changed(1, "unexpected_error", REPLICA), REPLICA, "instance_info") | {
+        sample("redis_instance_info", *at, role="slave", maxmemory_policy="noeviction", **versions): 1,
+        sample("redis_cluster_enabled", *at): in_cluster,
+        sample("redis_commands_failed_calls_total", *at, cmd="set"): 0,
+        sample("redis_commands_failed_calls_total", *at, cmd=failed): 1,
+    }
+
+
+VALKEY_9 = {"redis_version": "7.2.4", "valkey_version": "9.1.2"}
 SHRUNK = changed(7, "known_nodes", 'cluster="cache"')
 """The spare was in a shard, so it is still a member."""
 
@@ -129,6 +141,11 @@ FAULTS: dict[str, tuple[Series, set[str]]] = {
     "pod-with-sentinels-pending": (without(healthy(), 'instance="ha-main-1"'), {"RedisMemberMissing"}),
     "replica-behind": (changed(60, "slave_lag", PRIMARY), {"RedisNoReplicaInSync"}),
     "replica-failed-a-command": (changed(1, "unexpected_error", REPLICA), {"RedisReplicaDiffers"}),
+    "replica-loaded-slot-moves": (with_errors("get", **VALKEY_9), set()),
+    "replica-loaded-slot-moves-old-exporter": (with_errors("config|set", redis_version="7.2.4"), set()),
+    "valkey-9-failed-a-write": (with_errors("incr", **VALKEY_9), {"RedisReplicaDiffers"}),
+    "valkey-9-errors-without-slots": (with_errors("get", in_cluster=0, **VALKEY_9), {"RedisReplicaDiffers"}),
+    "valkey-8-errors": (with_errors("get", redis_version="7.2.4", valkey_version="8.1.1"), {"RedisReplicaDiffers"}),
     "node-unknown": (changed(5, "known_nodes", PRIMARY), {"RedisNodesDisagree"}),
     "another-primary-named": (healthy() | sentinel(4, "10.0.0.2:6379"), {"SentinelsDisagree"}),
     "sentinel-alone": (changed(0, "ckquorum", "sentinel-3"), {"SentinelsCannotFailOver"}),

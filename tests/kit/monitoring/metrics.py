@@ -23,7 +23,7 @@ def scrape(port: int, address: str = "127.0.0.1") -> dict[str, float]:
 
 def alert_metrics() -> set[str]:
     """The metrics of exporters that the alert rules use, without those that a page may lack."""
-    names = {*re.findall(r"\bredis_\w+", (ROOT / "docs/prometheus/alerts.yml").read_text("utf-8"))}
+    names = {*re.findall(r"\bredis_\w+\b(?!=)", (ROOT / "docs/prometheus/alerts.yml").read_text("utf-8"))}
     return names - AFTER_EVENTS - OF_NEWER_EXPORTERS
 
 

@@ -18,6 +18,7 @@ from shardwright.imports.mark import LIBRARY, READ_MARK, ImportMark, mark_in
 from shardwright.members.replication.control.compare_keys import follows
 from shardwright.members.replication.control.save_files import save_snapshots
 from shardwright.members.replication.control.server_work import ServerWork
+from shardwright.members.replication.failed_commands import failed_commands
 from shardwright.members.run_context import RunContext
 from shardwright.model.option_words import ENVIRONMENT
 from shardwright.model.plan import Phase, Until
@@ -229,13 +230,14 @@ class Target:
         if [shard.ownership for shard in shards] != [shard.ownership for shard in self.shards]:
             raise changed("a primary was replaced during the import, or slots have moved")
         following = [seat for shard in shards for seat in (shard.primary, *shard.replicas) if seat in self._infos]
-        for seat, info in self._read_infos(following).items():
+        for seat, info in self._read_infos(following, "default", "commandstats").items():
             before = self._infos[seat]
             if seat in self.primaries and info.get("run_id") != before.get("run_id"):
                 raise changed(f"{seat} has restarted during the import")
             if number(info, "evicted_keys") > number(before, "evicted_keys"):
                 raise failed(f"{seat} has evicted keys during the import: its maxmemory is too small")
-            if number(info, "unexpected_error_replies") > number(before, "unexpected_error_replies"):
+            has_new_errors = number(info, "unexpected_error_replies") > number(before, "unexpected_error_replies")
+            if has_new_errors and failed_commands(info):
                 raise failed(f"{seat} could not apply a write of its primary; its log names the command")
 
     def await_replicas(self) -> None:

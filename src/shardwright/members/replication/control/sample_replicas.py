@@ -12,6 +12,7 @@ from dataclasses import dataclass, field
 from shardwright.members.replication.control.batch_digests import LONGEST_NAME, KeyPage, scan
 from shardwright.members.replication.control.compare_keys import follows
 from shardwright.members.replication.control.key_digests import AFTER, BEFORE, UNREADABLE, aligned, summaries
+from shardwright.members.replication.failed_commands import failed_commands
 from shardwright.members.replication.key_counts import is_unexplained
 from shardwright.model.seat import Seat
 from shardwright.model.wire import Answer, Command, Reply, ReplyError, Silence
@@ -24,7 +25,7 @@ SAMPLE = 100
 """About so many keys of each database are compared."""
 TIMEOUT = 5.0
 """Seconds for one exchange."""
-_INFO: Command = ("INFO", "replication", "keyspace", "stats", "modules")
+_INFO: Command = ("INFO", "replication", "keyspace", "stats", "modules", "server", "cluster", "commandstats")
 
 Links = Mapping[Seat, Seat]
 """The primary of each replica."""
@@ -99,7 +100,7 @@ def count_keys(links: Links, transport: Transport) -> tuple[dict[Seat, Sample], 
         elif not follows(infos[replica], infos[primary]):
             samples[replica] = Sample(f"it does not follow {primary} any more")
         else:
-            failed = number(infos[replica], "unexpected_error_replies")
+            failed = failed_commands(infos[replica])
             counts = _unequal_counts(infos[primary], infos[replica])
             has_indexes = bool(count_indexes(infos[primary]) or count_indexes(infos[replica]))
             samples[replica] = Sample(errors=failed, counts=counts, has_indexes=has_indexes)
