@@ -13,9 +13,11 @@ from contextlib import suppress
 from pathlib import Path
 
 from shardwright.app.environment import Environment
-from shardwright.errors import PlanError
-from shardwright.model.backup_place import Place, Remote, read_place
+from shardwright.app.options.declared_backup import with_declared_backup
+from shardwright.errors import OptionError, PlanError
+from shardwright.model.backup_place import Place, Remote, read_place, read_remote
 from shardwright.model.option_words import UNSAVED
+from shardwright.model.run import Command
 from shardwright.model.stored_json import Stored
 from shardwright.report.ledger import make_reports_directory
 from shardwright.spec.local_files.regular_files import read_stored
@@ -48,10 +50,21 @@ def was_deleted(environment: Environment, reports: Path, made: str) -> bool:
     return made <= _read(_note(environment, reports), "deleted").get(_key(environment), "")
 
 
+def declared_places(spec: ClusterSpec) -> list[Place]:
+    """The place of `backup.to`, and that of the second copies. A host that makes those keeps their login to itself."""
+    if spec.backup is None:
+        return []
+    places = [spec.backup.place]
+    with suppress(OptionError, PlanError):  # the backup reports its wrong options
+        options = with_declared_backup(Command.BACKUP, {}, spec)
+        if options.get("copy_to") and not options.get("via"):
+            places.append(read_remote(str(options["copy_to"])))
+    return places
+
+
 def known_places(environment: Environment, reports: Path) -> tuple[Place, ...]:
     """The places that may have backups of this environment."""
-    schedule = environment.spec.backup
-    found = [schedule.place] if schedule is not None else []
+    found = declared_places(environment.spec)
     noted = _read(_note(environment, reports), "places")
     texts = [noted[_key(environment)]] if _key(environment) in noted else []
     if not texts and environment.place == UNSAVED and len(noted) == 1:  # the command line had this spec as a file

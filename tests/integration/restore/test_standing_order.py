@@ -270,6 +270,18 @@ def test_the_backup_of_staging_is_listed_but_never_taken(project: Project, tmp_p
 
 
 @pytest.mark.long
+def test_the_backups_have_moved_and_the_order_has_not(project: Project) -> None:
+    project.fill()
+    project.write(f"{ORDER}backup: {{to: ./moved}}\n")
+    project.set({"key-0": "newer"})
+    project.job("backup .")
+    lose_all_hosts(project.local)
+    project.kill_deploy("mark here")
+    project.job("deploy .")
+    assert project.keys() == KEYS | {"key-0": "newer"}
+
+
+@pytest.mark.long
 def test_after_a_move_the_hint_names_the_backup(project: Project) -> None:
     project.fill()
     lose_all_hosts(project.local)

@@ -206,6 +206,7 @@ class Namespace:
         self.there, self.directory, self.clock = there, directory, VirtualClock()
         self.api = Api(there.login, "", self.clock)
         self.endings, self.commands, self.status = [], [], {"volumes": "old"}
+        self.variables = []
         self._answer, there.answer = there.answer, self.answer
 
     def answer(self, method, path, body):
@@ -213,7 +214,9 @@ class Namespace:
             self.status |= body.get("data", {})
             return 200, {"data": self.status}
         if method == "POST" and path.endswith("/jobs"):
-            self.commands.append(body["spec"]["template"]["spec"]["containers"][0]["command"])
+            container = body["spec"]["template"]["spec"]["containers"][0]
+            self.commands.append(container["command"])
+            self.variables.append([variable["name"] for variable in container.get("env", ())])
             code, message = self.endings.pop(0)
             body["metadata"]["uid"] = "job"
             body["status"] = {"conditions": [{"type": "Failed" if code else "Complete", "status": "True"}]}
@@ -276,6 +279,15 @@ def test_a_restore_goes_on_with_its_own_backup_if_there_is_a_newer_one(space):
     space.endings = [(4, error("restore-unfinished", refused=True)), (0, "")]
     assert space.restore()
     assert space.commands == [["--from=/backups"], [f"--from=/backups/{SET}"]]
+
+
+def test_a_restore_goes_on_with_its_own_backup_in_the_place_of_the_schedule(space):
+    space.add_claim(annotations={"shardwright/restored": RestoreRecord(SET, (), "2027-01-15T08:00:00Z").to_json()})
+    space.close()
+    space.endings = [(4, error("restore-unfinished", refused=True)), (4, error("backups-unreadable")), (0, "")]
+    assert space.restore(backup={"to": "rclone:vault:"})
+    assert space.commands[1:] == [[f"--from=/backups/{SET}"], [f"--from=rclone:vault:{SET}"]]
+    assert space.variables == [["SHARDWRIGHT_STANDING_ORDER"], [], []]
 
 
 def test_the_claims_of_a_removed_cluster_are_waited_for(space):

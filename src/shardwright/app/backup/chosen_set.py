@@ -3,16 +3,17 @@
 from __future__ import annotations
 
 import shlex
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from contextlib import ExitStack, contextmanager
 from dataclasses import replace
 from itertools import dropwhile, islice
 from pathlib import Path
 
+from shardwright.app.backup.backup_search import BackupSearch
 from shardwright.app.request import Into, Request
 from shardwright.backups.control.remote_stores import HostStore
 from shardwright.backups.control.set_reader import SetReader, open_set
-from shardwright.backups.control.store import Store, newest_set, open_store, sets_to_choose_from, unseen_set
+from shardwright.backups.control.store import Listing, Store, newest_set, open_store, sets_to_choose_from, unseen_set
 from shardwright.backups.ownership import candidates, likely_own, newest_of_each
 from shardwright.backups.retention import (
     Collapse,
@@ -46,17 +47,27 @@ def chosen_set(
     decrypt: Decrypt = without_vault,
     *,
     defer: bool = False,
+    others: Sequence[Place] = (),
 ) -> Iterator[tuple[SetReader, list[Finding]]]:
     """Provide the set at `place`, or else the one of `candidates` there; and findings about the others.
 
-    For `defer`, see `open_set`. A set of restic or rclone is always checked at once.
+    For `defer`, see `open_set`. A set of restic or rclone is always checked at once. Unless `place` is a set, the
+    `others` are searched, too.
 
     Raises:
         ShardwrightError: ``backup-incomplete``: there is none; ``backup-partial``; ``backup-keys-collapsed``;
             ``backup-ambiguous``; or see `Store` and `open_set`.
     """
     store = open_store(place)
-    name, findings = ("", []) if store.is_set() else _newest(store, place, owner, request)
+    name, findings = "", list[Finding]()
+    if not store.is_set():
+        search = BackupSearch(place, others, owner.cluster) if others else None
+        newest, findings = _newest(search or store, place, owner, request)
+        name = newest.folder.name
+        if search is not None:
+            place = search.place_of(newest)
+            store = search.stores[place]
+            findings += search.warnings()
     with plain_file(request.identity, decrypt) as identity, ExitStack() as downloads:
         if defer and isinstance(store, HostStore):
             files, distant = downloads.enter_context(store.fetched_without_snapshots(name))
@@ -78,12 +89,12 @@ def named_set(folder: Place, identity: Path | None, signers: Path | None, progre
         yield open_set(folder, files, identity, signers)
 
 
-def _newest(store: Store, place: Place, owner: Owner, request: Request) -> tuple[str, list[Finding]]:
+def _newest(store: Listing, place: Place, owner: Owner, request: Request) -> tuple[ListedSet, list[Finding]]:
     newest = _only_candidate(store, place, owner, request)
-    return newest.folder.name, [*findings_beside(store, newest, owner, request), *_of_another(store, newest, owner)]
+    return newest, [*findings_beside(store, newest, owner, request), *_of_another(store, newest, owner)]
 
 
-def findings_beside(store: Store, newest: ListedSet, owner: Owner, request: Request) -> list[Finding]:
+def findings_beside(store: Listing, newest: ListedSet, owner: Owner, request: Request) -> list[Finding]:
     """What the other sets of its deployment say about the newest whole one. Raises ``backup-keys-collapsed``."""
     assert newest.backup is not None
     _, newer = newest_set(_same_deployment(store, newest), owner.cluster)
@@ -95,7 +106,7 @@ def findings_beside(store: Store, newest: ListedSet, owner: Owner, request: Requ
     return [*torn[:1], *partial[:1], *shrunk]
 
 
-def _only_candidate(store: Store, place: Place, owner: Owner, request: Request) -> ListedSet:
+def _only_candidate(store: Listing, place: Place, owner: Owner, request: Request) -> ListedSet:
     found = candidates(sets_to_choose_from(store, owner), owner)
     if not found:
         text = f"{place} holds no complete backup of {owner.cluster}"
@@ -122,7 +133,7 @@ def described(listed: ListedSet) -> str:
     return f"{listed.folder} with {count(listed.backup.keys, 'key')} of {whose}"
 
 
-def _of_another(store: Store, chosen: ListedSet, owner: Owner) -> Iterator[Finding]:
+def _of_another(store: Listing, chosen: ListedSet, owner: Owner) -> Iterator[Finding]:
     """Say so if the set of another deployment is chosen, or is newer."""
     newest, _ = newest_set(store.newest_first(owner.cluster), owner.cluster)
     hint = "to use another backup, name its folder"
@@ -134,7 +145,7 @@ def _of_another(store: Store, chosen: ListedSet, owner: Owner) -> Iterator[Findi
         yield Finding("backup-of-another", Severity.INFO, owner.cluster, text, hint)
 
 
-def _same_deployment(store: Store, chosen: ListedSet) -> Iterator[ListedSet]:
+def _same_deployment(store: Listing, chosen: ListedSet) -> Iterator[ListedSet]:
     """The sets that may have the same owner as `chosen`, the newest first."""
     assert chosen.backup is not None
     sets = store.newest_first(chosen.backup.cluster)
@@ -143,7 +154,7 @@ def _same_deployment(store: Store, chosen: ListedSet) -> Iterator[ListedSet]:
     return likely_own(sets, chosen.owner)
 
 
-def _earlier(store: Store, newest: ListedSet) -> Iterator[ListedSet]:
+def _earlier(store: Listing, newest: ListedSet) -> Iterator[ListedSet]:
     """The sets before `newest` that are whole or may be, the newest first."""
     assert newest.backup is not None
     cluster = newest.backup.cluster
@@ -151,13 +162,13 @@ def _earlier(store: Store, newest: ListedSet) -> Iterator[ListedSet]:
     return islice(dropwhile(lambda listed: listed.folder != newest.folder, whole), 1, None)
 
 
-def _shrunk(store: Store, newest: ListedSet) -> list[Finding]:
+def _shrunk(store: Listing, newest: ListedSet) -> list[Finding]:
     assert newest.backup is not None
     larger = islice(filter(Collapse(newest.backup).spares, _earlier(store, newest)), 1)
     return [shrunk_finding(listed.folder, listed.backup, newest.backup) for listed in larger if listed.backup]
 
 
-def _refuse_collapsed(store: Store, newest: ListedSet, request: Request) -> None:
+def _refuse_collapsed(store: Listing, newest: ListedSet, request: Request) -> None:
     """Refuse to choose a set with an empty shard, if an earlier one has keys there. Only the user knows which is right."""
     backup = newest.backup
     assert backup is not None

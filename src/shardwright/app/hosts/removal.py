@@ -63,7 +63,7 @@ class HostRemoval(Job[HostChange]):
         if place is None or not self._with_data or self.left_out:
             return []
         return [
-            f"The next deploy will bring the data back from the newest backup in {place}, if there is one. "
+            f"The next deploy will bring the data back from the newest backup, if there is one in {place} or in backup.to. "
             "To start empty, remove restore from cluster.yml for that deploy."
         ]
 

@@ -11,18 +11,18 @@ import time
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, replace
 from datetime import datetime
-from functools import partial
-from pathlib import Path
 
+from shardwright.app.backup.backup_search import BackupSearch
 from shardwright.app.backup.chosen_set import described, findings_beside
+from shardwright.app.backup.host_place import reachable
 from shardwright.app.backup.owner import owner_of
+from shardwright.app.backup_places import declared_places, places_for_rebuild
 from shardwright.app.restore.earlier_rebuild import read_record
-from shardwright.app.restore.source import read_store
+from shardwright.app.restore.source import readable
 from shardwright.app.session import Session
-from shardwright.backups.control.store import Store, sets_to_choose_from
+from shardwright.backups.control.store import Listing, sets_to_choose_from
 from shardwright.backups.freshness import age_text, too_old
 from shardwright.backups.ownership import is_named_by, newest_of_each, without_foreign
-from shardwright.backups.restore_record import RestoreRecord
 from shardwright.backups.retention import ListedSet
 from shardwright.errors import ObservationError, PlanError
 from shardwright.model.backup_owner import Owner
@@ -52,32 +52,20 @@ class NoBackup:
 
 
 def newest_backup(session: Session) -> OwnBackup | NoBackup:
-    """The newest whole set of this deployment.
+    """The newest whole set of this deployment, in any place that the spec names.
 
     Raises:
         PlanError: ``backup-keys-collapsed``, ``backup-program-missing``.
-        ObservationError: ``backups-unreadable``. No consent passes over backups that could not be seen.
+        ObservationError: ``backups-unreadable``. No consent passes over a `restore.from` that could not be seen.
     """
     owner = owner_of(session.environment, session.platform)
-    return read_store(session, _place(session), partial(_newest_in, session, owner))
-
-
-def _newest_in(session: Session, owner: Owner, store: Store) -> OwnBackup | NoBackup:
-    place = _place(session)
-    try:
-        newest = _newest_own(store, owner)
-    except ObservationError as error:
-        if store.is_missing():  # as before the first backup
-            remedy = f"if there are backups, mend the way to {place}, and run the same command again"
-            return NoBackup(f"no backup was found, because {error.message}", (remedy,))
-        if isinstance(place, Path):
-            raise error.amended(hint=f"let this user read {place}, and run the same command again") from None
-        raise
+    search = _search(session)
+    newest = _newest_own(search, owner)
     if newest is None:
-        _refuse_unread_sets(store, owner)
-        return _lack(store, place, owner)
-    findings = findings_beside(store, newest, owner, session.request)
-    return _chosen(session, newest, (*findings, *_doubts(store, newest, owner)))
+        _refuse_unread_sets(search, owner)
+        return _lack(search, owner)
+    findings = findings_beside(search, newest, owner, session.request)
+    return _chosen(session, newest, (*findings, *_doubts(search, newest, owner), *search.warnings()))
 
 
 def begun_backup(session: Session) -> OwnBackup:
@@ -87,41 +75,47 @@ def begun_backup(session: Session) -> OwnBackup:
         ShardwrightError: ``restore-unfinished``: that set is not there; or the place can't be read.
     """
     owner = owner_of(session.environment, session.platform)
-    return read_store(session, _place(session), partial(_begun_in, session, owner, read_record(session)))
-
-
-def _begun_in(session: Session, owner: Owner, record: RestoreRecord | None, store: Store) -> OwnBackup:
-    place, chosen = _place(session), _newest_own(store, owner)
+    search, record = _search(session), read_record(session)
+    chosen = _newest_own(search, owner)
     # A record also outlasts the data of its rebuild. Then the deployment has made backups since.
     if record is not None and record.shards and chosen is not None and chosen.backup is not None:
         record = record if chosen.backup.made <= record.ended else None
     if record is not None:
-        chosen = next((one for one in _whole(store, owner) if one.folder.name == record.backup), None)
+        chosen = next((one for one in _whole(search, owner) if one.folder.name == record.backup), None)
     if chosen is None:
         wanted = printable(record.backup) if record is not None else "backup of this deployment"
-        text = f"a rebuild of {owner.cluster} has not ended, and {place} has no {wanted}"
+        text = f"a rebuild of {owner.cluster} has not ended, and {_absence(search, wanted)}"
         hint = f"name the backup with which it began:  {DEPLOY_LINE} --data from_backup=DIRECTORY"
         raise PlanError("restore-unfinished", text, hint=hint)
-    return _chosen(session, chosen, findings_beside(store, chosen, owner, session.request) if record is None else ())
+    if record is not None:
+        return _chosen(session, chosen, ())
+    return _chosen(session, chosen, (*findings_beside(search, chosen, owner, session.request), *search.warnings()))
 
 
-def _place(session: Session) -> Place:
-    place = session.environment.spec.restore_from
-    assert place is not None
-    return place
+def _search(session: Session) -> BackupSearch:
+    """Only the spec names these places, so a fresh clone chooses as the operator's own machine does."""
+    environment, spec = session.environment, session.environment.spec
+    assert spec.restore_from is not None
+    others = (*declared_places(spec), *places_for_rebuild(spec))
+    reached = [reachable(place, environment, session.platform) for place in others]
+    return BackupSearch(readable(session, spec.restore_from), reached, spec.name)
 
 
-def _whole(store: Store, owner: Owner) -> Iterator[ListedSet]:
+def _absence(search: BackupSearch, wanted: str) -> str:
+    return "; ".join((*(f"{place} has no {wanted}" for place in search.stores), *search.unread))
+
+
+def _whole(store: Listing, owner: Owner) -> Iterator[ListedSet]:
     return (listed for listed in store.newest_first(owner.cluster) if listed.is_whole_of(owner.cluster))
 
 
-def _newest_own(store: Store, owner: Owner) -> ListedSet | None:
+def _newest_own(store: Listing, owner: Owner) -> ListedSet | None:
     """A set of version 0.4 names no owner, so it may be anybody's."""
     own = without_foreign(sets_to_choose_from(store, owner), owner)
     return next((one for one in own if one.owner is not None and one.is_whole_of(owner.cluster)), None)
 
 
-def _refuse_unread_sets(store: Store, owner: Owner) -> None:
+def _refuse_unread_sets(store: Listing, owner: Owner) -> None:
     """Only the user who made a set can read it. Its name still shows whose it is."""
     for listed in store.newest_first(owner.cluster):
         is_unread = listed.has_manifest and listed.backup is None and listed.owner is None
@@ -131,7 +125,7 @@ def _refuse_unread_sets(store: Store, owner: Owner) -> None:
             raise ObservationError("backups-unreadable", text, hint=hint)
 
 
-def _doubts(store: Store, chosen: ListedSet, owner: Owner) -> Iterator[Finding]:
+def _doubts(store: Listing, chosen: ListedSet, owner: Owner) -> Iterator[Finding]:
     """Warn of a newer set that may be this deployment's, too: from another inventory, or without an owner."""
     for listed in _whole(store, owner):
         if listed.folder == chosen.folder:
@@ -158,9 +152,12 @@ def _chosen(session: Session, listed: ListedSet, findings: Sequence[Finding]) ->
     return OwnBackup(listed.folder, text, tuple(found))
 
 
-def _lack(store: Store, place: Place, owner: Owner) -> NoBackup:
-    reason = f"{place} has no complete backup of this deployment, which is {owner}"
-    sets = list(_whole(store, owner))
+def _lack(search: BackupSearch, owner: Owner) -> NoBackup:
+    if not search.stores:
+        remedy = "if there are backups, mend the way to them, and run the same command again"
+        return NoBackup(f"no backup was found, because {'; '.join(search.unread)}", (remedy,))
+    reason = f"{_absence(search, 'complete backup of this deployment')}. This deployment is {owner}"
+    sets = list(_whole(search, owner))
     unowned = [listed for listed in sets if listed.owner is None]
     others = [*newest_of_each(sets), *unowned[:1]]
     remedies = ["if the backups are on storage that is not mounted, mount it, and run the same command again"]

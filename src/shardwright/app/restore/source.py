@@ -3,15 +3,16 @@
 from __future__ import annotations
 
 import os
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Iterable, Iterator
 from pathlib import Path
 
+from shardwright.app.backup.backup_search import ORDER_VARIABLE
 from shardwright.app.backup.chosen_set import chosen_set
 from shardwright.app.backup.host_place import reachable
 from shardwright.app.backup.owner import owner_of
+from shardwright.app.backup_places import declared_places
 from shardwright.app.session import Session
 from shardwright.backups.control.set_reader import SetReader
-from shardwright.backups.control.store import Store, open_store, read_within
 from shardwright.backups.manifest import ENCRYPTED, SPEC
 from shardwright.errors import ObservationError
 from shardwright.model.auth_state import DEFAULT, MEMBER_PREFIX
@@ -23,19 +24,8 @@ from shardwright.model.wording import listed
 from shardwright.spec.model import ClusterSpec
 from shardwright.spec.model.mounts import mount_of
 
-LISTING_SECONDS = 120.0
 
-
-def read_store[Result](session: Session, place: Place, read: Callable[[Store], Result]) -> Result:
-    """Call `read` with the store at `place`. One on the storage of the hosts can be read before that is mounted."""
-    place = _readable(session, place)
-    # Remotes and hosts limit each call. A directory may be on a mount that hangs.
-    if isinstance(place, Path):
-        return read_within(place, LISTING_SECONDS, read)
-    return read(open_store(place))
-
-
-def _readable(session: Session, place: Place) -> Place:
+def readable(session: Session, place: Place) -> Place:
     """Like `reachable`, but raises ``backups-unreadable`` for a path that only the hosts have."""
     spec = session.environment.spec
     if (
@@ -53,9 +43,13 @@ def open_backup(session: Session, *, defer: bool = False) -> SetReader:
     """Choose the backup, and check its files. Changes nothing, and contacts no server. For the rest, see `chosen_set`."""
     place = session.request.from_backup
     assert place is not None
-    place = _readable(session, place)
+    place = readable(session, place)
     owner = owner_of(session.environment, session.platform)
-    chosen = chosen_set(place, owner, session.request, session.progress, session.environment.decrypt, defer=defer)
+    environment = session.environment
+    others = [one for one in declared_places(environment.spec) if one != place] if ORDER_VARIABLE in os.environ else []
+    chosen = chosen_set(
+        place, owner, session.request, session.progress, environment.decrypt, defer=defer, others=others
+    )
     source, findings = session.resources.enter_context(chosen)
     for finding in findings:
         session.warn(f"{finding.message} [{finding.code}]")

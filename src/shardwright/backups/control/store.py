@@ -20,7 +20,18 @@ from shardwright.model.backup_place import Place, Remote, cluster_of, is_on_host
 from shardwright.model.progress import Progress, no_progress
 
 
-class Store(Protocol):
+class Listing(Protocol):
+    """The sets of one place, or of several. It raises the errors of a `Store`."""
+
+    def newest_first(self, cluster: str = "") -> Iterator[ListedSet]:
+        """Yield the sets, by the times in their names. A remote may skip those not of `cluster`.
+
+        Each manifest is read only when it is due. One that can't be read concerns only its own set. A set that could
+        not be restored stays so, or a run could pass it over, and then find no reason to say why.
+        """
+
+
+class Store(Listing, Protocol):
     """A place with sets, or one set. Its names are listed once, however often it is asked.
 
     Methods raise ``backups-unreadable`` and ``backup-program-missing``.
@@ -31,13 +42,6 @@ class Store(Protocol):
 
     def is_missing(self) -> bool:
         """Return whether the place is known not to exist, and the first backup would create it."""
-
-    def newest_first(self, cluster: str = "") -> Iterator[ListedSet]:
-        """Yield the sets, by the times in their names. A remote may skip those not of `cluster`.
-
-        Each manifest is read only when it is due. One that can't be read concerns only its own set. A set that could
-        not be restored stays so, or a run could pass it over, and then find no reason to say why.
-        """
 
     def fetched(self, name: str) -> AbstractContextManager[Path]:
         """Provide a folder on this machine with the files of a set. An empty `name` is the place itself."""
@@ -83,7 +87,7 @@ def read_within[Result](place: Place, seconds: float, read: Callable[[Store], Re
         raise ObservationError("backups-unreadable", text, hint=hint) from None
 
 
-def sets_to_choose_from(store: Store, owner: Owner) -> Iterator[ListedSet]:
+def sets_to_choose_from(store: Listing, owner: Owner) -> Iterator[ListedSet]:
     """Like `Store.newest_first`, for a restore. A failed download must not make that take older or foreign data.
 
     Raises:

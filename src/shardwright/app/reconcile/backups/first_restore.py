@@ -13,6 +13,8 @@ from collections.abc import Collection
 from copy import deepcopy
 from dataclasses import dataclass
 
+from shardwright.app.backup.backup_search import ORDER_VARIABLE
+from shardwright.app.backup_places import declared_places
 from shardwright.app.environment import Environment
 from shardwright.app.reconcile.backups.chart_jobs import ChartJobs
 from shardwright.app.reconcile.backups.claim import require_claim
@@ -20,7 +22,7 @@ from shardwright.app.reconcile.backups.job_failure import START_LIMIT, failure_o
 from shardwright.backups.job_result import JobResult, read_result
 from shardwright.backups.restore_record import newest_record
 from shardwright.errors import ApplyError, PlanError, ShardwrightError
-from shardwright.model.backup_place import cluster_of
+from shardwright.model.backup_place import Remote, cluster_of, read_place
 from shardwright.model.hazard_kind import HazardKind
 from shardwright.model.progress import Progress
 from shardwright.platforms.kubernetes.control.client.api import Api, Object
@@ -65,8 +67,11 @@ class FirstRestore:
         text = "a restore has begun, and not ended; clients can't log in before all data is there"
         write_status(self.api, self._cluster, {BEGUN: "true", "restore": text, "proved": ""})
         result = self._restore(self.jobs.restore_from)
-        if _code(result) == "restore-unfinished" and (begun := self._begun_backup()):
-            result = self._restore(begun)  # the place has a newer backup by now
+        # There is a newer backup by now. The record has the name of the begun one, but not its place.
+        for folder in self._begun_folders() if _code(result) == "restore-unfinished" else ():
+            result = self._restore(folder)
+            if _code(result) not in _NO_BACKUP:
+                break
         if result.error is not None and _code(result) != "restore-not-empty":
             if not self._claims():
                 self._forget()
@@ -112,16 +117,27 @@ class FirstRestore:
     def _claims(self) -> dict[str, Object]:
         return claims_of_pods(self.api, self.environment.spec)
 
-    def _begun_backup(self) -> str:
-        record, place = newest_record(read_records(self.api, self.environment.spec)), self.jobs.restore_from.rstrip("/")
-        if record is None or cluster_of(place.rpartition("/")[2]):
-            return ""
-        return f"{place}{'' if place.endswith(':') else '/'}{record.backup}"
+    @property
+    def _names_backup(self) -> bool:
+        return bool(cluster_of(read_place(self.jobs.restore_from).name))
+
+    def _begun_folders(self) -> list[str]:
+        spec = self.environment.spec
+        record = newest_record(read_records(self.api, spec))
+        if record is None or self._names_backup:
+            return []
+        folders = [place / record.backup for place in (read_place(self.jobs.restore_from), *declared_places(spec))]
+        # The text of a remote hides its password.
+        texts = (f"{one.program}:{one.address}" if isinstance(one, Remote) else str(one) for one in folders)
+        return [*dict.fromkeys(texts)]
 
     def _restore(self, place: str) -> JobResult:
         """Run a Job, or join the one that an earlier reconciler has started with the same inputs."""
         pod: Object = deepcopy(self.jobs.restore_pod)
-        pod["spec"]["containers"][0]["command"] += [f"--from={place}", *(f"--allow={name}" for name in self.allowed)]
+        container = pod["spec"]["containers"][0]
+        container["command"] += [f"--from={place}", *(f"--allow={name}" for name in self.allowed)]
+        if place == self.jobs.restore_from and not self._names_backup:
+            container.setdefault("env", []).append({"name": ORDER_VARIABLE, "value": "true"})
         inputs = hashlib.sha256(json.dumps([pod, self.environment.sha256]).encode()).hexdigest()[:12]
         job = self._job()
         if job is not None and (job.finished or job.annotations.get(_INPUTS) != inputs):
