@@ -203,6 +203,11 @@ def use_plan(content, directory):
     return read_plan(written(directory / "plan.json", content)).restarts, True
 
 
+def manifest_with_mounts(stored):
+    fields = json.loads(file("backups/*/manifest.json")(stored))
+    return json.dumps(fields | {"data_mounts": {"a:6379": "/data"}}).encode()
+
+
 def short_plan(stored):
     plan = json.loads((stored / "plan.json").read_text())
     return json.dumps(plan | {"basis": {}, "price": {}, "phases": [{"steps": [{"text": "restart h:1: now"}]}]}).encode()
@@ -211,6 +216,7 @@ def short_plan(stored):
 RULES = {"client_ports": [6379], "metrics_ports": [], "bus_ports": [16379], "members": ["192.0.2.1"], "clients": []}
 FORMATS = {
     "manifest": (file("backups/*/manifest.json"), use_manifest),
+    "mounts-manifest": (manifest_with_mounts, use_manifest),
     "partial-manifest": (file("sets/partial/*/manifest.json"), use_manifest),
     "modules-manifest": (file("sets/modules/*/manifest.json"), use_manifest),
     "shard-note": (

@@ -65,6 +65,8 @@ def to_json(backup: BackupSet) -> str:
     }
     if backup.owner is not None:
         fields["deployment"] = owner_fields(backup.owner)
+    if backup.data_mounts:
+        fields["data_mounts"] = dict(backup.data_mounts)
     if backup.partial:
         fields["missing_shards"] = list(backup.missing_shards)
     if backup.modules:
@@ -99,6 +101,7 @@ def from_json(text: str | bytes) -> BackupSet:
         modules=tuple(map(_module, fields.get("modules", []))),
         indexes=SearchIndexes(fields.get("search_indexes", 0).count, index_names),
         owner=read_owner(fields["cluster"].text, fields.get("deployment", None)),
+        data_mounts=fields.get("data_mounts", {}).texts_by_name,
     )
     if not backup.name:
         raise fields["name"].wrong("the name of a set")

@@ -182,6 +182,8 @@ class BackupSet:
         modules: the modules that the servers had loaded.
         indexes: the search indexes that any primary had. These are in the snapshots, but are no keys.
         owner: the deployment that it belongs to; None in sets of version 0.4 and earlier.
+        data_mounts: by the name of a server on a host, the mount point that had its data. It is unknown for all others,
+            and in sets of version 0.8 and earlier.
     """
 
     name: str
@@ -198,6 +200,7 @@ class BackupSet:
     modules: tuple[ModuleState, ...] = ()
     indexes: SearchIndexes = SearchIndexes()
     owner: Owner | None = None
+    data_mounts: Mapping[str, str] = field(default_factory=dict)
 
     @property
     def partial(self) -> bool:

@@ -37,6 +37,7 @@ class StartState:
         lacks_watcher: whether it should have the guard's process that keeps the last writes of a cut-off primary, and
             was started without it. Any restart ends that. False if it is unknown.
         set_by_restart: settings that hosts change live, but that only a restart changes here.
+        data_mount: the mount point that has its data; empty if unknown, for a pod, and for a Sentinel.
         file: the configuration that its host has now, without secrets; empty for a pod.
     """
 
@@ -59,6 +60,7 @@ class StartState:
     pulls: bool = False
     lacks_watcher: bool = False
     set_by_restart: frozenset[str] = frozenset()
+    data_mount: str = ""
     file: str = field(default="", repr=False)
 
 

@@ -6,6 +6,7 @@ import json
 import os
 import re
 import shutil
+import subprocess
 from collections.abc import Iterator
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
@@ -119,7 +120,13 @@ def project(tmp_path: Path) -> Iterator[Project]:
 @pytest.mark.covers("`deploy` with a standing order to rebuild")
 def test_bare_hosts_get_their_keys_back_after_a_kill_and_no_later_run_restores(project: Project) -> None:
     project.fill()
+    mounts = json.loads((project.newest_set() / "manifest.json").read_text())["data_mounts"]
+    found = subprocess.check_output(["stat", "--format=%m", project.local.base], text=True)
+    assert [*mounts.values()] == found.split()
     lose_all_hosts(project.local)
+    project.edit_newest_set(data_mounts=dict.fromkeys(mounts, str(project.local.base)))
+    assert "data-dir-missing" in project.job("deploy . --allow starts-empty", 4)
+    project.edit_newest_set(data_mounts=mounts)
     project.kill_deploy("start here")
 
     with clients_at_the_door(project.ports) as entered:

@@ -5,6 +5,7 @@ The mount binds a directory, which the tests carry over each reinstall like a se
 
 from __future__ import annotations
 
+import re
 import shlex
 import subprocess
 from pathlib import Path
@@ -21,6 +22,7 @@ pytestmark = [pytest.mark.lab, pytest.mark.timeout(1500)]
 KEYS = {f"key-{number}": b"saved" for number in range(500)}
 LATER = {f"later-{number}": b"written" for number in range(20)}
 DISK = "/mnt/disk"
+MOUNT = f"mkdir -p /srv/data && mount --bind {DISK} /srv/data"
 SPEC = """\
 name: trial
 mode: {mode}
@@ -41,14 +43,17 @@ LONG_MODES = [pytest.param(mode, marks=pytest.mark.long) for mode in ("sentinel"
 class Deployment:
     """Servers with `KEYS`, and a backup of them."""
 
-    def __init__(self, folder: Path, lab: Lab, mode: str) -> None:
+    def __init__(self, folder: Path, lab: Lab, mode: str, *, by_hand: bool = False) -> None:
         hosts, servers = SHAPES[mode]
         self.lab, self.mode, self.hosts = lab, mode, lab.fresh(hosts)
         self.addresses = [(host.address, 6379 + number) for host in self.hosts for number in range(servers)]
         rows = ", ".join(f"{{name: {one.name}, address: {one.address}, instances: {servers}}}" for one in self.hosts)
-        self.project = Environment(folder, SPEC.format(mode=mode, first=self.hosts[0], hosts=rows, disk=DISK))
+        spec = SPEC.format(mode=mode, first=self.hosts[0], hosts=rows, disk=DISK)
+        self.project = Environment(folder, re.sub(r"(?m)^mounts: .*\n", "", spec) if by_hand else spec)
         for host in self.hosts:
             host.exec(["mkdir", DISK])
+            if by_hand:
+                host.exec(MOUNT)
         self.succeeds("shardwright deploy .")
         self.write(KEYS)
         self.succeeds("shardwright backup .")
@@ -194,6 +199,23 @@ def test_a_standing_order_looks_into_the_storage_before_it_changes_anything(lab:
     deployment.project.write(f"{spec}restore: {{from: ./sets}}\n")
     assert "would rebuild from" in deployment.succeeds("shardwright deploy . --dry")
     deployment.succeeds("shardwright deploy .")
+    assert deployment.keys() == KEYS
+
+
+@pytest.mark.long
+def test_a_standing_order_waits_for_a_disk_that_the_spec_does_not_mount(lab: Lab, tmp_path: Path) -> None:
+    deployment = Deployment(tmp_path, lab, "standalone", by_hand=True)
+    deployment.write(LATER)
+    deployment.project.write((tmp_path / "cluster.yml").read_text() + "restore: {from: ./sets}\n")
+    deployment.reinstall(deployment.hosts, keeps_disks=True)
+    for line in ("shardwright deploy . --dry", "shardwright deploy ."):
+        assert "on the mount /srv/data" in deployment.refusal(line)
+    deployment.hosts[0].exec(MOUNT)
+    deployment.succeeds("shardwright deploy .")
+    assert deployment.keys() == KEYS | LATER
+
+    deployment.reinstall(deployment.hosts, keeps_disks=False)
+    deployment.succeeds(advised("data-dir-missing", deployment.refusal("shardwright deploy ."), "shardwright deploy"))
     assert deployment.keys() == KEYS
 
 

@@ -50,6 +50,13 @@ def test_a_partial_manifest_keeps_its_bytes() -> None:
     assert to_json(backup) == PARTIAL
 
 
+def test_a_manifest_has_the_mounts_of_the_data_or_leaves_them_unknown() -> None:
+    noted = json.loads(PARTIAL) | {"data_mounts": {"a:6379": "/data", "b:6379": "/"}}
+    assert from_json(json.dumps(noted)).data_mounts == {"a:6379": "/data", "b:6379": "/"}
+    assert json.loads(to_json(from_json(json.dumps(noted)))) == noted
+    assert from_json(PARTIAL).data_mounts == {}
+
+
 def test_a_manifest_with_modules_has_its_own_format_whole_or_partial() -> None:
     text = Path(__file__).with_name("manifest-format-3.json").read_text()
     backup = from_json(text)

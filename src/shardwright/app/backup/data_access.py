@@ -19,6 +19,7 @@ from shardwright.model.option_words import ENVIRONMENT
 from shardwright.model.seat import Seat
 from shardwright.model.shard_state import ShardState
 from shardwright.model.slots import slot_of
+from shardwright.model.start_state import StartState
 from shardwright.ports import Transport
 from shardwright.server.commands import RESTORING
 from shardwright.server.fork_memory import Fork, fork_in_pod, fork_on_host
@@ -58,20 +59,29 @@ def members(shards: Sequence[ShardState]) -> list[Seat]:
 
 def free_memory(session: Session, loads: Mapping[Seat, ServerLoad]) -> Mapping[Seat, int]:
     """Return the free bytes on each server's host, or within its pod's limit. Omits unknown values."""
-    return read_memory(session, loads)[0]
+    return read_memory(session, loads, read_starts(session))[0]
 
 
-def read_memory(session: Session, loads: Mapping[Seat, ServerLoad]) -> tuple[Mapping[Seat, int], Mapping[Seat, Fork]]:
+def read_starts(session: Session) -> Mapping[Seat, StartState]:
+    """Return what the hosts say about their servers; empty for pods, and if a host can't be asked."""
+    supervisor = session.platform.supervisor
+    if supervisor is None or session.environment.spec.own_memory is not None:
+        return {}
+    try:
+        return supervisor.started()
+    except ShardwrightError as error:
+        session.warn(f"the hosts' memory was not checked: {error.message}")
+        return {}
+
+
+def read_memory(
+    session: Session, loads: Mapping[Seat, ServerLoad], starts: Mapping[Seat, StartState]
+) -> tuple[Mapping[Seat, int], Mapping[Seat, Fork]]:
     """Return `free_memory`, and the fork that each server would make."""
-    own, supervisor = session.environment.spec.own_memory, session.platform.supervisor
+    own = session.environment.spec.own_memory
     if own is not None:
         forks = {seat: fork_in_pod(seat, load, own.limit, own.request) for seat, load in loads.items()}
         return {seat: max(0, own.limit - load.memory) for seat, load in loads.items() if own.limit}, forks
-    try:
-        starts = supervisor.started() if supervisor is not None else {}
-    except ShardwrightError as error:
-        session.warn(f"the hosts' memory was not checked: {error.message}")
-        starts = {}
     rooms = {seat.host: start.memory for seat, start in starts.items() if start.memory}
     forks = {
         seat: fork_on_host(seat, load, starts[seat].fork_room if seat in starts else rooms.get(seat.host))

@@ -21,6 +21,7 @@ from shardwright.app.backup.data_access import (
     has_restore_marker,
     members,
     read_memory,
+    read_starts,
     unfinished_restore,
     without_differing_replicas,
 )
@@ -65,13 +66,14 @@ SETTLE_SECONDS, PAUSE = 60.0, 0.5
 class Sources:
     """The shards as a backup has found them, with the step that copies each.
 
-    `down` names those that it leaves out. `forks` has all servers with data.
+    `down` names those that it leaves out. `forks` has all servers with data. For `data_mounts`, see `BackupSet`.
     """
 
     steps: tuple[CopyShard, ...]
     shards: tuple[ShardState, ...]
     down: tuple[str, ...]
     forks: Mapping[Seat, Fork]
+    data_mounts: Mapping[str, str]
 
 
 def choose_sources(session: Session, context: RunContext) -> Sources:
@@ -95,9 +97,11 @@ def choose_sources(session: Session, context: RunContext) -> Sources:
     if mark := mark_in(ask(transport, shards[0].primary, READ_MARK)[0]):
         session.warn(f"{mark}, so this backup may lack keys of it [import-unfinished]")
     loads = read_loads(transport, members(shards))
-    memory, forks = read_memory(session, loads)
+    starts = read_starts(session)
+    memory, forks = read_memory(session, loads, starts)
+    mounts = {seat.name: start.data_mount for seat, start in starts.items() if start.data_mount}
     sound = without_differing_replicas(session, shards, context)
-    return Sources(tuple(copy_step(shard, loads, memory) for shard in sound), shards, down, forks)
+    return Sources(tuple(copy_step(shard, loads, memory) for shard in sound), shards, down, forks, mounts)
 
 
 def _shards(session: Session, transport: Transport) -> tuple[tuple[ShardState, ...], tuple[str, ...]]:
@@ -272,6 +276,7 @@ def _described(
         users=tuple(line.split()[1] for line in users),
         files=dict(writer.add(name, data) for name, data in files.items()),
         missing_shards=sources.down,
+        data_mounts=sources.data_mounts,
         modules=tuple({one.name: replace(one, arguments=()) for modules, _ in loaded for one in modules}.values()),
         indexes=SearchIndexes.of_all([indexes for _, indexes in loaded]),
     )

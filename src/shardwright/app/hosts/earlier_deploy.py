@@ -5,15 +5,17 @@ A lack of data does not show that a host is new. A stopped cache has none, and n
 
 from __future__ import annotations
 
+from collections.abc import Iterator, Mapping
 from contextlib import nullcontext
 from enum import Enum, auto
 from functools import partial
+from pathlib import PurePosixPath
 
 from shardwright.app.hosts.site import HostSite
 from shardwright.parallel import run_parallel
 from shardwright.platforms.hosts.blueprint.model import Blueprint
 from shardwright.platforms.hosts.control.host_access import HostInspection
-from shardwright.platforms.hosts.state.data_directories import awaits_mount, instances_with_data
+from shardwright.platforms.hosts.state.data_directories import awaits_mount, data_mount, instances_with_data
 from shardwright.platforms.hosts.state.left_data import left_data
 from shardwright.platforms.hosts.state.marks import deployments
 from shardwright.platforms.hosts.state.model import HostState
@@ -58,6 +60,23 @@ def _has_empty_storage(hosts: HostSite, host: HostInspection) -> bool:
         if not BackupStorage(spec, mount, lambda: nullcontext(hosts.connections)).is_empty(host.spec, server.data):
             return False
     return True
+
+
+def absent_disks(hosts: HostSite, earlier: Mapping[str, str]) -> Iterator[tuple[str, str]]:
+    """Each host and mount point that had the data of a server, and is not mounted now, nor will be by a deploy.
+
+    `earlier` has these mount points by the name of the server. Without its disk, a directory lies on a mount above.
+    """
+    for host in hosts.included:
+        # A preview has not run the user's own steps, which may mount the disk.
+        if hosts.session.request.dry and host.spec.name in hosts.unsettled:
+            continue
+        blueprint, state = host.blueprint_and_state
+        for server in blueprint.servers:
+            before, now = earlier.get(server.name, ""), data_mount(server, blueprint, state)
+            is_declared = mount_of(server.data, hosts.access.spec.mounts) is not None
+            if not is_declared and PurePosixPath(now) in PurePosixPath(before).parents:
+                yield host.spec.name, before
 
 
 def _has_marks(blueprint: Blueprint, state: HostState) -> bool:

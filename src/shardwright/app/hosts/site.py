@@ -190,7 +190,7 @@ class HostSite(RunHosts, FiltersBus, KeepsDisks, KeepsLook, OffersRoll, StartsSe
         inspections: what the run knows of each host of the spec, except those that it skips because they are down.
         platform: reaches the servers on these hosts.
         connections: the logins to the hosts.
-        operations: see `FrontEnd`.
+        operations, unsettled: see `FrontEnd`.
         allowed_on: by the name of a host, the hazards that are allowed there, beside those of the request.
         warned: whether the user has seen the warnings of the hosts.
         pending: the settings that the files don't have yet.
@@ -210,7 +210,7 @@ class HostSite(RunHosts, FiltersBus, KeepsDisks, KeepsLook, OffersRoll, StartsSe
         included = [host for host in self.inspections if names is None or host.spec.name in names]
         self.connections, self.operations = connections, front_end.operations
         connections = self._logins = OneLoginTry(connections, dict(front_end.unreachable))
-        self._unsettled = front_end.unsettled
+        self.unsettled = front_end.unsettled
         self._left_out = [host.name for host in spec.hosts if names is not None and host.name not in names]
         self._shell = HostShell(connections, self._left_out, folder=folder_key(spec), spec=spec)
         environment = measured_on_hosts(environment, [host.spec for host in included], self._shell)
@@ -353,7 +353,7 @@ class HostSite(RunHosts, FiltersBus, KeepsDisks, KeepsLook, OffersRoll, StartsSe
         """The refusals of lost marks. Until `is_final`, a remount or the user's own steps may bring a disk back."""
         refusals: list[ShardwrightError] = []
         for host in self.included:
-            may_change = not is_final and (self.session.request.remount or host.spec.name in self._unsettled)
+            may_change = not is_final and (self.session.request.remount or host.spec.name in self.unsettled)
             if host.seen is not None and not host.starts_empty and not may_change:
                 refusals += refused_starts(subject(host.spec), *host.seen)
         return refusals
@@ -427,7 +427,7 @@ class HostSite(RunHosts, FiltersBus, KeepsDisks, KeepsLook, OffersRoll, StartsSe
             errors = self._check(host, needs_consent=True)
         except ShardwrightError as error:
             return PlaceForecast(name, unseen=error)
-        doubts = [error for error in errors if name in self._unsettled and error.code in SUPPLIABLE]
+        doubts = [error for error in errors if name in self.unsettled and error.code in SUPPLIABLE]
         refusals = [error for error in errors if error not in doubts]
         if any(error.code != "hazard-not-allowed" for error in refusals):
             return PlaceForecast(name, refusals=tuple(refusals))

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import shlex
 import time
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from datetime import datetime
 
@@ -25,6 +25,7 @@ from shardwright.backups.freshness import age_text, too_old
 from shardwright.backups.ownership import is_named_by, newest_of_each, without_foreign
 from shardwright.backups.retention import ListedSet
 from shardwright.errors import ObservationError, PlanError
+from shardwright.model.backup import BackupSet
 from shardwright.model.backup_owner import Owner
 from shardwright.model.backup_place import Place
 from shardwright.model.option_words import DEPLOY_LINE, ENVIRONMENT
@@ -36,11 +37,15 @@ from shardwright.spec.model.backup_schedule import Period
 
 @dataclass(frozen=True, slots=True)
 class OwnBackup:
-    """The chosen set. `text` names it with its age, and `findings` are for the report."""
+    """The chosen set. `text` names it with its age, and `findings` are for the report.
+
+    `data_mounts` are those of its manifest, by the names that the servers have today.
+    """
 
     folder: Place
     text: str
     findings: tuple[Finding, ...]
+    data_mounts: Mapping[str, str]
 
 
 @dataclass(frozen=True, slots=True)
@@ -149,7 +154,16 @@ def _chosen(session: Session, listed: ListedSet, findings: Sequence[Finding]) ->
     if age > period.max_age:
         hint = "find out why there is no newer one: see the log of the job that backs up"
         found.append(Finding("backup-too-old", Severity.WARNING, spec.name, too_old("backup", age, period), hint))
-    return OwnBackup(listed.folder, text, tuple(found))
+    return OwnBackup(
+        listed.folder, text, tuple(found), _mounts(backup, owner_of(session.environment, session.platform))
+    )
+
+
+def _mounts(backup: BackupSet, owner: Owner) -> dict[str, str]:
+    """A reinstalled host may have a new name. Its servers have their old addresses."""
+    addresses = backup.owner.servers if backup.owner is not None else {}
+    by_address = {addresses.get(name): mount for name, mount in backup.data_mounts.items()}
+    return {name: by_address[address] for name, address in owner.servers.items() if address in by_address}
 
 
 def _lack(search: BackupSearch, owner: Owner) -> NoBackup:

@@ -6,6 +6,7 @@ permits. So ``starts-empty`` passes over no backup, and a job that has kept that
 
 from __future__ import annotations
 
+import shlex
 from contextlib import closing
 from dataclasses import replace
 
@@ -13,7 +14,7 @@ from shardwright.app.data_safety.unfinished_restore import SECONDS, accepts, clo
 from shardwright.app.deploy.in_parts import hosts_of
 from shardwright.app.deploy.plan import preview
 from shardwright.app.deploy.stages import Deploy
-from shardwright.app.hosts.earlier_deploy import Left, has_unproved_data, left_on
+from shardwright.app.hosts.earlier_deploy import Left, absent_disks, has_unproved_data, left_on
 from shardwright.app.request import Into
 from shardwright.app.restore.own_backup import NoBackup, OwnBackup, begun_backup, newest_backup
 from shardwright.app.restore.rebuild import open_source, preview_rebuild, rebuild_from
@@ -26,6 +27,7 @@ from shardwright.model.plan import Hazard
 from shardwright.model.progress import reporting
 from shardwright.model.refusals import as_one, collected
 from shardwright.model.report import Finding, Severity
+from shardwright.model.wording import listed
 
 _STARTS_EMPTY = HazardKind.STARTS_EMPTY
 
@@ -34,7 +36,8 @@ def follow_order(session: Session) -> bool:
     """Rebuild, or continue a rebuild, and return True. Or return False, if an ordinary deploy is to follow.
 
     Raises:
-        ShardwrightError: ``hazard-not-allowed``: the servers would start empty; or the errors of a rebuild.
+        ShardwrightError: ``hazard-not-allowed``: the servers would start empty; ``data-dir-missing``; or the errors
+            of a rebuild.
     """
     left = _find_left(session)
     if left is Left.UNKNOWN:
@@ -44,7 +47,7 @@ def follow_order(session: Session) -> bool:
         left = _find_left(session)
     if left is Left.DEPLOYMENT:
         return False
-    choice = begun_backup(session) if left is Left.REBUILD else newest_backup(session)
+    choice = _choose(session, left)
     if isinstance(choice, NoBackup):
         _require_empty_start(session, choice)
         return False
@@ -66,7 +69,7 @@ def preview_order(session: Session) -> bool:
         session.notes.append("The storage is not mounted yet, and may have data. If it has none, restore.from applies.")
     if left in (Left.DEPLOYMENT, Left.UNKNOWN):
         return False
-    choice = begun_backup(session) if left is Left.REBUILD else newest_backup(session)
+    choice = _choose(session, left)
     if isinstance(choice, OwnBackup):
         session.notes.append(f"would {_action(left, choice)}")
         _take(session, choice)
@@ -150,6 +153,24 @@ def _require_partial_data(session: Session) -> None:
         removal = f"shardwright remove {ENVIRONMENT} --data delete_data={name}"
         again = f"delete that data, and rebuild from the backup:  {removal}  and then  {DEPLOY_LINE}"
         raise refusal.amended(hint=choices(f"serve that data as it is: --data allow={consent}", destroys=again))
+
+
+def _choose(session: Session, left: Left) -> OwnBackup | NoBackup:
+    """The backup for these hosts, unless a disk with newer data may only wait for somebody to mount it."""
+    if left is Left.REBUILD:
+        return begun_backup(session)
+    choice = newest_backup(session)
+    if isinstance(choice, NoBackup) or not session.environment.spec.persistence.uses_disk:
+        return choice
+    absent = dict.fromkeys(absent_disks(hosts_of(session), choice.data_mounts))
+    if not absent:
+        return choice
+    mounts = listed(f"{mount} of {host}" for host, mount in absent)
+    text = f"at the newest backup, the data was on the mount {mounts}. Nothing is mounted there now"
+    mount = "if the disks still exist, they have newer data: mount them, and run the same command again"
+    folder = shlex.quote(str(choice.folder))
+    restore = f"rebuild without the writes since the backup:  {DEPLOY_LINE} --data from_backup={folder}"
+    raise PlanError("data-dir-missing", text, hint=choices(mount, destroys=restore))
 
 
 def _action(left: Left, choice: OwnBackup) -> str:

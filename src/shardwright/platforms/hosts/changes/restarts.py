@@ -31,7 +31,7 @@ from shardwright.platforms.hosts.changes.plan import (
 )
 from shardwright.platforms.hosts.changes.service_commands import RESTART_SECONDS
 from shardwright.platforms.hosts.state import host_questions
-from shardwright.platforms.hosts.state.data_directories import DELETED
+from shardwright.platforms.hosts.state.data_directories import DELETED, data_mount
 from shardwright.platforms.hosts.state.deployed_guard import has_current_guard
 from shardwright.platforms.hosts.state.listeners import has_other_addresses, listener_refusals, missing_listeners
 from shardwright.platforms.hosts.state.memory_rooms import memory_rooms
@@ -76,6 +76,7 @@ def _start(instance: Instance, blueprint: Blueprint, state: HostState, rooms: Se
         refusal=restart_refusal(blueprint, state),
         fork_room=min((room.for_forks for room in rooms), default=None),
         lacks_watcher=needs_watcher and started_without_watcher(dict(state.tokens).get(instance.name, "")),
+        data_mount=data_mount(instance, blueprint, state) if instance in blueprint.servers else "",
         file=state.config_of(instance.name),
     )
 

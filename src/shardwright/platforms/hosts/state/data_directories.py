@@ -17,6 +17,7 @@ from shardwright.model.plan import Hazard
 from shardwright.model.report import Finding, Severity
 from shardwright.model.wording import listed
 from shardwright.platforms.hosts.blueprint.model import Blueprint, Instance, Mount
+from shardwright.platforms.hosts.state.host_questions import disk_place
 from shardwright.platforms.hosts.state.marks import former_name, mark_of
 from shardwright.platforms.hosts.state.model import DataState, HostState, ProcessState
 from shardwright.platforms.hosts.state.running_instances import has_left, is_running, server_process
@@ -86,6 +87,12 @@ def awaits_mount(blueprint: Blueprint, state: HostState) -> bool:
 
 def _missing_mounts(blueprint: Blueprint, state: HostState) -> list[Mount]:
     return [mount for mount in blueprint.mounts if not is_mounted(mount, state)]
+
+
+def data_mount(instance: Instance, blueprint: Blueprint, state: HostState) -> str:
+    """The mount point that has the directory of a process, or would get it now; empty if the look has missed that."""
+    disk = dict(state.disks).get(disk_place(blueprint, instance))
+    return disk.point if disk is not None else ""
 
 
 def unreadable_disk(instance: Instance, blueprint: Blueprint, state: HostState) -> Disk | None:
