@@ -87,10 +87,11 @@ rules:
   - apiGroups: [storage.k8s.io]
     resources: [storageclasses]
     verbs: [list, get, create, patch]
-  # get: to see which volumes are on a dead node. create, patch: for kubernetes.storage.nfs or local.
+  # get: to see which volumes are on a dead node. list: to notice released volumes with a new cluster's data.
+  # create, patch: for kubernetes.storage.nfs or local.
   - apiGroups: [""]
     resources: [persistentvolumes]
-    verbs: [get, create, patch]
+    verbs: [get, list, create, patch]
   # To notice that a cluster of the same name has its data in another namespace. Without it, a first deploy warns.
   - apiGroups: [""]
     resources: [persistentvolumeclaims]

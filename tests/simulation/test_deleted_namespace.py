@@ -1,4 +1,4 @@
-"""A first deploy or a restore beside what a deleted namespace has left, and beside the same name in another one."""
+"""A first deploy beside what a deleted namespace has left."""
 
 import pytest
 from tests.kit.fake_kubernetes.runs import MODES, Deployment
@@ -10,7 +10,10 @@ FIRST_PODS = {"cluster": "cache-shard-1-0"}
 
 def leave_volume(deployment, name="old", phase="Released", policy="Retain", **claim):
     pod = FIRST_PODS.get(deployment.mode, "cache-server-0")
-    spec = {"claimRef": {"namespace": "pods", "name": f"data-{pod}", **claim}, "persistentVolumeReclaimPolicy": policy}
+    spec = {
+        "claimRef": {"namespace": "pods", "name": f"data-{pod}", "uid": "1", **claim},
+        "persistentVolumeReclaimPolicy": policy,
+    }
     volume = {"metadata": {"name": name}, "spec": spec, "status": {"phase": phase}}
     deployment.api.objects["PersistentVolume"][name] = volume
 

@@ -18,7 +18,7 @@ rules:
     verbs: [list{{ if $makesClass }}, get, create, patch{{ end }}]
   - apiGroups: [""]
     resources: [persistentvolumes]
-    verbs: [get{{ if $makesVolumes }}, create, patch{{ end }}]
+    verbs: [get, list{{ if $makesVolumes }}, create, patch{{ end }}]
   - apiGroups: [""]
     resources: [persistentvolumeclaims]
     verbs: [list]

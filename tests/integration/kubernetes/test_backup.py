@@ -7,6 +7,7 @@ import json
 import random
 import re
 import secrets
+import shlex
 import shutil
 import subprocess
 from collections.abc import Iterator
@@ -174,6 +175,40 @@ def test_a_rebuild_leaves_the_keys_on_volumes_that_outlived_their_claims(source:
         assert client.mget_nonatomic("key-1", "key-2") == [b"newer", None]
         assert client.dbsize(target_nodes=client.PRIMARIES) == 1
     target.kubectl("patch", "pv", *volumes, '--patch={"spec": {"persistentVolumeReclaimPolicy": "Delete"}}')
+
+
+@pytest.mark.long
+def test_a_deleted_namespace_gets_its_released_volumes_back_as_the_page_says(source: Pods, target: Pods) -> None:
+    lab, name = target.lab, target.space
+    lab.kubectl("create", "clusterrolebinding", name, "--clusterrole=shardwright", f"--serviceaccount={name}:deployer")
+    expect(source, 0, "backed up 300 keys", "backup", "--to", str(target.directory / "sets"))
+    # The cluster of `source` has the same name, and is no reason to ask.
+    expect(target, 0, "300 keys of saved-", "restore", "--from", "sets", "--allow", "deletes-volumes")
+    with redis.RedisCluster(host=target.address(), password=CANARY) as client:
+        client.set("later", "written")
+    volumes = target.kubectl("get", "pvc", "--output=jsonpath={.items[*].spec.volumeName}").split()
+    lab.kubectl("patch", "pv", *volumes, '--patch={"spec": {"persistentVolumeReclaimPolicy": "Retain"}}')
+    lab.kubectl("delete", "namespace", name, timeout=600)
+    lab.kubectl("wait", "pv", *volumes, "--for=jsonpath={.status.phase}=Released")
+
+    clone = target.directory / "clone"
+    clone.mkdir()
+    with pods_of(lab, clone, target.image, name) as again:
+        again.write(SMALL)
+        deploy = ("deploy", "--allow", "deletes-volumes,starts-second-cluster")
+        said = expect(again, 4, "starts-empty", *deploy)
+        assert [volume for volume in volumes if volume not in said] == []
+        _, page = again.types(advised("hazard-not-allowed", said, "shardwright explain"))
+        listing, patch = re.findall(r"(?m)^ +kubectl (.*)", page)
+        for row in lab.kubectl(*shlex.split(listing)).splitlines():
+            if "Released" in row and f" {name}/" in row:
+                lab.kubectl(*shlex.split(patch.replace("VOLUME", row.split()[0])))
+        expect(again, 0, "proved", *deploy)
+        assert has_all_keys(again)
+        with redis.RedisCluster(host=again.address(), password=CANARY) as client:
+            assert client.get("later") == b"written"
+        lab.kubectl("patch", "pv", *volumes, '--patch={"spec": {"persistentVolumeReclaimPolicy": "Delete"}}')
+    lab.kubectl("delete", "clusterrolebinding", name)
 
 
 @pytest.mark.long

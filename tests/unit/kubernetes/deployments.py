@@ -21,6 +21,13 @@ POD = {
     "spec": {"nodeName": "n1", "containers": [{"image": "i"}]},
     "status": {"containerStatuses": [{"state": {"running": {}}}]},
 }
+RELEASED = {
+    "spec": {
+        "claimRef": {"namespace": "pods", "name": "data-cache-shard-1-0", "uid": "1"},
+        "persistentVolumeReclaimPolicy": "Retain",
+    },
+    "status": {"phase": "Released"},
+}
 
 
 def environment(text: str = SPEC) -> Environment:

@@ -16,8 +16,9 @@ from tests.kit.fake_kubernetes.runs import Deployment, deployed
 from tests.kit.kubernetes.api_server import api_server
 from tests.kit.pods.pod_specs import SPEC
 from tests.kit.projects.environments import CANARY
-from tests.unit.kubernetes.deployments import POD, environment, platform_of, refusals_of, writes
+from tests.unit.kubernetes.deployments import POD, RELEASED, environment, platform_of, refusals_of, writes
 
+from shardwright.app.data_safety.unfinished_restore import closed
 from shardwright.app.front_end import FrontEnd
 from shardwright.app.request import Request
 from shardwright.app.run import run
@@ -231,6 +232,16 @@ def test_a_namespace_is_changed_only_with_consent_because_the_data_stays() -> No
         assert refusals_of(there, allowed=("starts-second-cluster",))[0].code == "storage-class-missing"
         there.put(f"{path}/data-cache-shard-1-0", {"spec": {"resources": {"requests": {"storage": "1Gi"}}}})
         assert [refusal.code for refusal in refusals_of(there)] == ["storage-class-missing"]
+
+
+def test_a_restore_needs_no_consent_beside_another_namespace_or_released_volumes() -> None:
+    with api_server() as there:
+        there.put("/api/v1/persistentvolumeclaims/data-cache-shard-1-0", {"metadata": {"namespace": "staging"}})
+        there.put("/api/v1/persistentvolumes/old", RELEASED)
+        platform = platform_of(there)
+        assert "starts-empty" in str(platform.plan().rollout.refusals)
+        platform.spec = closed(environment()).spec
+        assert [refusal.code for refusal in platform.plan().rollout.refusals] == ["storage-class-missing"]
 
 
 def test_a_user_who_may_not_see_other_namespaces_is_warned():

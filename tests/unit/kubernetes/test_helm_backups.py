@@ -15,6 +15,7 @@ from tests.kit.backups.written_sets import write_set
 from tests.kit.fake_cluster.clock import VirtualClock
 from tests.kit.kubernetes.api_server import api_server
 from tests.kit.projects.environments import SHARDWRIGHT
+from tests.unit.kubernetes.deployments import RELEASED
 
 from shardwright.app.environment import read
 from shardwright.app.reconcile.backups.backup_status import BackupStatus, Listing, newest_listing, read_listing
@@ -232,9 +233,9 @@ class Namespace:
         text = b64encode(f"requirepass restoring-{'0' * 64}\n".encode()).decode()
         self.there.put(self.api.path("Secret", "cache"), {"data": {"server.conf": text}})
 
-    def restore(self, *allowed, **fields):
+    def restore(self, *allowed, place="/backups", **fields):
         template = {"metadata": {"labels": {"shardwright/job": "restore"}}, "spec": {"containers": [{"command": []}]}}
-        jobs = ChartJobs(restore_from="/backups", restore_pod=template)
+        jobs = ChartJobs(restore_from=place, restore_pod=template)
         environment = environment_in(self.directory, **fields)
         return FirstRestore(self.api, self.clock, environment, jobs, allowed, no_progress).run()
 
@@ -288,6 +289,14 @@ def test_a_restore_goes_on_with_its_own_backup_in_the_place_of_the_schedule(spac
     assert space.restore(backup={"to": "rclone:vault:"})
     assert space.commands[1:] == [[f"--from=/backups/{SET}"], [f"--from=rclone:vault:{SET}"]]
     assert space.variables == [["SHARDWRIGHT_STANDING_ORDER"], [], []]
+
+
+def test_released_volumes_hold_up_the_restore_unless_the_values_name_one_backup(space):
+    space.there.put("/api/v1/persistentvolumes/old", RELEASED)
+    with pytest.raises(PlanError, match=r"old \(data-cache-shard-1-0\)"):
+        space.restore()
+    space.endings = [(0, "")]
+    assert space.restore(place=f"/backups/{SET}")
 
 
 def test_the_claims_of_a_removed_cluster_are_waited_for(space):

@@ -18,6 +18,7 @@ SECTIONS = {
     "import-live": ("import", "Import from running servers"),
     "patches": ("upgrade", "Security patches"),
     "reconcile": ("helm", "The reconciler"),
+    "released-volumes": ("kubernetes", "Bind released volumes"),
     "rotating": ("users", "Change a password"),
 }
 """Names that stand for a section: its page and its title. Hints use them."""

@@ -45,6 +45,7 @@ from shardwright.platforms.kubernetes.volumes import (
     check_class,
     file_before_removal,
     pods_with_data,
+    refuse_released_volumes,
     refuse_second_cluster,
     used_pods,
 )
@@ -250,6 +251,8 @@ def _judge(
         return refusals, findings
     with collected(refusals):
         findings += refuse_second_cluster(spec, snapshot, allowed)
+    with collected(refusals):
+        refuse_released_volumes(spec, snapshot, allowed)
     with collected(refusals):
         findings += check_class(spec, snapshot, allowed)
     _judge_configuration(rollout, allowed, refusals)

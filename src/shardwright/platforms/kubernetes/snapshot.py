@@ -35,6 +35,7 @@ class Snapshot:
         limit_ranges: those of the namespace.
         other_namespaces: those with claims of a cluster of this name, each with the volume on NFS of its first pod, if
             any. None without the right to look.
+        released: for a new cluster, see `released_volumes`.
         trusted_cas: the lines of each ``ca.crt`` that pods mount.
         replaced_password: the servers' password, if a deploy would change a Secret, or one is rejected.
         version: that of the engine in the wanted image; None if it is unknown.
@@ -57,6 +58,7 @@ class Snapshot:
     classes: Sequence[Object] | None = ()
     limit_ranges: Sequence[Object] = ()
     other_namespaces: Mapping[str, Object | None] | None = field(default_factory=dict)
+    released: Sequence[str] = ()
     trusted_cas: Sequence[Sequence[str]] = ()
     replaced_password: Secret | None = None
     version: Version | None = None

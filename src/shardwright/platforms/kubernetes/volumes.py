@@ -8,15 +8,17 @@ A deploy marks a claim once it has accepted its StorageClass. So it also notices
 
 from __future__ import annotations
 
+import re
 from collections.abc import Collection, Iterable, Iterator, Mapping
 from dataclasses import replace
 
-from shardwright.errors import EditError, PlanError
-from shardwright.model.consent import require_allowed
+from shardwright.errors import EditError, PlanError, choices
+from shardwright.model.consent import missing_consent, require_allowed
 from shardwright.model.hazard_kind import HazardKind
 from shardwright.model.plan import Hazard
+from shardwright.model.process import SERVER
 from shardwright.model.report import Finding, Severity
-from shardwright.model.wording import count
+from shardwright.model.wording import count, listed
 from shardwright.platforms.kubernetes.manifests import Manifest, existing_claim
 from shardwright.platforms.kubernetes.ownership import MARK, labels_of
 from shardwright.platforms.kubernetes.pod_names import declared_names, is_serverless, pods_of, set_name
@@ -25,6 +27,7 @@ from shardwright.platforms.kubernetes.pruning import missing_protection
 from shardwright.platforms.kubernetes.snapshot import Snapshot
 from shardwright.platforms.kubernetes.storage_class import VolumeClasses, class_of, volume_classes
 from shardwright.server.pending_settings import assumed_file
+from shardwright.server.restore_access import is_restoring
 from shardwright.spec.model import ClusterSpec
 from shardwright.spec.values.quantity import bytes_of_quantity
 
@@ -34,34 +37,38 @@ APPENDONLY = "shardwright/appendonly"
 """The annotation in which a removal notes that setting, which says from which file the servers start."""
 EVICTS_FROM = "shardwright/evicts-from"
 """The annotation with the eviction limit of a cluster that is removed, if it has saved its data."""
+BIND_RELEASED = "bind these volumes to the new claims:  shardwright explain released-volumes"
 _DEFAULT = ("storageclass.kubernetes.io/is-default-class", "storageclass.beta.kubernetes.io/is-default-class")
 
 
 def refuse_second_cluster(spec: ClusterSpec, snapshot: Snapshot, allowed: Collection[str]) -> tuple[Finding, ...]:
     """Ask for consent if a new cluster has volumes in another namespace, because a deploy does not move them.
 
-    Returns a warning if the user may not list the claims of all namespaces. A Helm release needs no consent.
+    Returns a warning if the user may not list the claims of all namespaces. A Helm release needs no consent, nor
+    does a restore: its cluster is not empty, and the other namespace may be staging.
 
     Raises:
         PlanError: there are such volumes, but `allowed` lacks ``starts-second-cluster``; or both clusters would write
             to the same directories (``volume-directory-used``).
     """
     cluster, namespace, others = spec.name, snapshot.namespace, snapshot.other_namespaces
-    if others is None:
+    restores = is_restoring(spec.security)
+    if others is None and not restores:
         text = (
             f"{cluster} is new in namespace {namespace}. This user may not list the claims of other namespaces, "
             "so nothing proves that it has no data there"
         )
         hint = "if you changed kubernetes.namespace, put it back: the data has not moved"
         return (Finding("namespaces-unknown", Severity.WARNING, cluster, text, hint),)
-    if others and not snapshot.of_chart:
+    if others and not snapshot.of_chart and not restores:
         text = (
             f"{cluster} has its data in namespace {', '.join(others)}. This deploy would leave it there, and start a "
-            f"second, empty cluster in {namespace}. To keep the first one, put kubernetes.namespace back"
+            f"second, empty cluster in {namespace}. If you have changed kubernetes.namespace, put it back. "
+            "If this namespace has lost its cluster, restore a backup"
         )
         hazard = Hazard(HazardKind.STARTS_SECOND_CLUSTER, cluster, text)
         require_allowed((hazard,), allowed, f"the deploy to namespace {namespace}")
-    if (export := pods_of(spec).export) is not None:
+    if others and (export := pods_of(spec).export) is not None:
         directory = f"{export.path.rstrip('/')}/{declared_names(spec)[0]}"
         for other, volume in others.items():
             nfs = (volume or {}).get("spec", {}).get("nfs", {})
@@ -69,6 +76,39 @@ def refuse_second_cluster(spec: ClusterSpec, snapshot: Snapshot, allowed: Collec
                 text = f"{cluster} in namespace {other} has its data in {export.server}:{export.path}"
                 raise PlanError("volume-directory-used", text, hint="write another path in kubernetes.storage.nfs")
     return ()
+
+
+def released_volumes(cluster: str, namespace: str, volumes: Iterable[Object]) -> list[str]:
+    """The volumes that keep the data of the cluster's deleted claims, each with the name of its claim.
+
+    Those are left out whose claim has another volume, or will get one that somebody has reserved for it.
+    """
+    released, supplied = [], set()
+    for volume in volumes:
+        claim = volume["spec"].get("claimRef") or {}
+        is_ours = re.fullmatch(rf"data-{re.escape(cluster)}-(shard-\d+|{SERVER})-\d+", claim.get("name", ""))
+        if not is_ours or claim.get("namespace") != namespace:
+            continue
+        # For a moment after its reservation, a volume still has the phase Released.
+        if (volume.get("status") or {}).get("phase") != "Released" or "uid" not in claim:
+            supplied.add(claim["name"])
+        elif volume["spec"].get("persistentVolumeReclaimPolicy") == "Retain":
+            released.append((claim["name"], volume["metadata"]["name"]))
+    return [f"{volume} ({claim})" for claim, volume in sorted(released) if claim not in supplied]
+
+
+def refuse_released_volumes(spec: ClusterSpec, snapshot: Snapshot, allowed: Collection[str]) -> None:
+    """Ask for ``starts-empty`` if a new cluster would get new volumes, while old ones have its data.
+
+    Raises:
+        PlanError: ``hazard-not-allowed``.
+    """
+    if not snapshot.released or is_restoring(spec.security):
+        return
+    text = f"{spec.name} would start without keys, but released volumes may have its data: {listed(snapshot.released)}"
+    if refusal := missing_consent((Hazard(HazardKind.STARTS_EMPTY, spec.name, text),), allowed, "the deploy"):
+        empty = f"start without that data: --data allow={HazardKind.STARTS_EMPTY}"
+        raise refusal.amended(hint=choices(BIND_RELEASED, destroys=empty))
 
 
 def used_pods(cluster: str, snapshot: Snapshot) -> set[str]:

@@ -21,17 +21,20 @@ from shardwright.app.reconcile.backups.claim import require_claim
 from shardwright.app.reconcile.backups.job_failure import START_LIMIT, failure_of
 from shardwright.backups.job_result import JobResult, read_result
 from shardwright.backups.restore_record import newest_record
-from shardwright.errors import ApplyError, PlanError, ShardwrightError
+from shardwright.errors import ApplyError, PlanError, ShardwrightError, choices
 from shardwright.model.backup_place import Remote, cluster_of, read_place
 from shardwright.model.hazard_kind import HazardKind
 from shardwright.model.progress import Progress
+from shardwright.model.wording import listed
 from shardwright.platforms.kubernetes.control.client.api import Api, Object
 from shardwright.platforms.kubernetes.control.jobs import delete_job, read_jobs, start_job
 from shardwright.platforms.kubernetes.control.own_objects import read_objects
 from shardwright.platforms.kubernetes.control.records.reconciler_status import read_fields, write_status
 from shardwright.platforms.kubernetes.control.storage.restores import claims_of_pods, is_closed, read_records
+from shardwright.platforms.kubernetes.control.storage.volumes import read_released
 from shardwright.platforms.kubernetes.jobs import JobState
 from shardwright.platforms.kubernetes.pod_names import pods_of
+from shardwright.platforms.kubernetes.volumes import BIND_RELEASED
 from shardwright.ports import Clock
 from shardwright.waiting import Wait
 
@@ -63,6 +66,7 @@ class FirstRestore:
         if not self._is_due():
             self._forget()
             return False
+        self._refuse_released_volumes()
         require_claim(self.api, self._cluster, self.jobs)
         text = "a restore has begun, and not ended; clients can't log in before all data is there"
         write_status(self.api, self._cluster, {BEGUN: "true", "restore": text, "proved": ""})
@@ -93,6 +97,15 @@ class FirstRestore:
         if self._exists():
             return is_closed(self.api, self._cluster) or bool(read_fields(self.api, self._cluster).get(BEGUN))
         return HazardKind.STARTS_EMPTY not in self.allowed
+
+    def _refuse_released_volumes(self) -> None:
+        """They have the writes since the backup. Only somebody who names a backup has chosen to go without these."""
+        if self._names_backup or self._claims():
+            return
+        if released := read_released(self.api, self.environment.spec):
+            text = f"nothing is restored, because released volumes may have newer data: {listed(released)}"
+            restore = "go without their data: delete these volumes, or name the folder of one backup in restore.from"
+            raise PlanError("restore-not-empty", text, hint=choices(BIND_RELEASED, destroys=restore))
 
     def _exists(self) -> bool:
         """Whether there are StatefulSets or claims. Claims that a removal has deleted stay until their pods end."""

@@ -22,7 +22,7 @@ from shardwright.platforms.kubernetes.control.rollout.apply_manifests import dry
 from shardwright.platforms.kubernetes.control.rollout.outdated_pods import read_templates
 from shardwright.platforms.kubernetes.control.rollout.trials import engine_in
 from shardwright.platforms.kubernetes.control.storage.restores import is_closed
-from shardwright.platforms.kubernetes.control.storage.volumes import read_claims
+from shardwright.platforms.kubernetes.control.storage.volumes import read_claims, read_released
 from shardwright.platforms.kubernetes.image_change import depends_on_version, version_of_image, with_new_settings
 from shardwright.platforms.kubernetes.manifests import tls_secret
 from shardwright.platforms.kubernetes.ownership import MARK, labels_of
@@ -70,6 +70,7 @@ def completed(api: Api, snapshot: Snapshot, blueprint: Blueprint, allowed: Colle
         classes=if_allowed(lambda: api.objects("StorageClass")) if needs_class(spec, claims, blueprint.classes) else (),
         limit_ranges=() if pods_of(spec).memory else if_allowed(lambda: api.objects("LimitRange")) or (),
         other_namespaces=_other_namespaces(api, spec, of_chart=of_chart) if is_new else {},
+        released=read_released(api, spec) if is_new and not pods_of(spec).adopt else (),
         trusted_cas=_trusted_cas(api, spec, snapshot) if blueprint.certificates is not None else (),
         replaced_password=if_allowed(lambda: deployed_password(api, spec.name)) if may_change_secret else None,
         version=_engine_version(api, spec, snapshot),

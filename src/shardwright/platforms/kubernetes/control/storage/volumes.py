@@ -7,12 +7,12 @@ from typing import Any
 
 from shardwright.errors import ApplyError
 from shardwright.model.spec_change import explained
-from shardwright.platforms.kubernetes.control.client.api import Api, Object
+from shardwright.platforms.kubernetes.control.client.api import Api, Object, if_allowed
 from shardwright.platforms.kubernetes.control.own_objects import read_objects
 from shardwright.platforms.kubernetes.ownership import MARK, labels_of
 from shardwright.platforms.kubernetes.pending_files import SHARED
 from shardwright.platforms.kubernetes.pruning import missing_protection
-from shardwright.platforms.kubernetes.volumes import APPENDONLY, EVICTS_FROM, UNUSED
+from shardwright.platforms.kubernetes.volumes import APPENDONLY, EVICTS_FROM, UNUSED, released_volumes
 from shardwright.ports import Clock
 from shardwright.server.appendonly import appendonly_of, saves_nothing
 from shardwright.server.pending_settings import eviction_limit
@@ -26,6 +26,13 @@ GONE_LIMIT = 60.0
 def read_claims(api: Api, spec: ClusterSpec) -> dict[str, Object]:
     """Read the volume claims of the cluster's pods, by name."""
     return {claim["metadata"]["name"]: claim for claim in read_objects(api, "PersistentVolumeClaim", spec.name)}
+
+
+def read_released(api: Api, spec: ClusterSpec) -> list[str]:
+    """See `released_volumes`. Empty if they would have no keys, and without the right to list volumes."""
+    if not spec.persistence.uses_disk:
+        return []
+    return released_volumes(spec.name, api.namespace, if_allowed(lambda: api.objects("PersistentVolume")) or ())
 
 
 def mark_claims(api: Api, spec: ClusterSpec) -> None:
