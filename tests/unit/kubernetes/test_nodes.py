@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 import platform
 from dataclasses import replace
 from pathlib import Path
@@ -122,3 +123,18 @@ def test_directories_are_created_once_and_old_data_goes_to_no_other_pod(tmp_path
         make(path)
     with pytest.raises(ShardwrightError, match="there is no directory"):
         make(tmp_path / "unmounted/volume")
+
+
+def test_a_directory_that_cannot_be_listed_goes_to_no_new_volume(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    (programs := tmp_path / "bin").mkdir()
+    (programs / "ls").write_text("#!/bin/sh\necho 'ls: Permission denied' >&2\nexit 2\n")
+    (programs / "ls").chmod(0o755)
+    monkeypatch.setenv("PATH", f"{programs}:{os.environ['PATH']}")
+    (path := tmp_path / "volume").mkdir()
+    path.chmod(0o770)
+    (path / "dump.rdb").touch()
+    volume = StaticVolume("v", NODES[0], str(path), owner=f"{os.getuid()}:{os.getgid()}")
+    with pytest.raises(ShardwrightError, match="Permission denied"):
+        make_directories({NODES[0]: [volume]}, local_shell())

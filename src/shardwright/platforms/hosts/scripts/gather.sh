@@ -206,14 +206,27 @@ part_user() {
   if { getent group "$SW_USER" || grep "^$SW_USER:" /etc/group; } >/dev/null 2>&1; then say group "$SW_USER"; fi
 }
 
+needs_servers_user() { # <directory>. Until that user exists, root looks as far as it can.
+  [ "$SW_USER" ] && [ "$own_uid" = 0 ] && ! can_list "$1" && id "$SW_USER" >/dev/null 2>&1
+}
+
+look_as_servers() { # <part> <its argument>: a look that fails must not pass for an empty directory
+  # It runs in a session of its own, which our limits do not reach. So it has its own limit, and must not hold our output open.
+  facts=$(as_account "$SW_USER" timeout -s KILL "$SW_LOOK_SECONDS" sh -c "$SELF" gather "$@" 2>/dev/null) || {
+    as_field "as $SW_USER, exit code $?: $(as_account "$SW_USER" true 2>&1)"
+    say silent instances "${field%: }"
+    return
+  }
+  printf '%s\n' "$facts"
+}
+
 one_instance() { # name|config|data|started|pidfile
   name=${1%%|*} rest=${1#*|}
   config=${rest%%|*} rest=${rest#*|}
   data=${rest%%|*} rest=${rest#*|}
   started=${rest%%|*} pidfile=${rest#*|}
-  # An NFS server may deny access to root but allow the servers' user (root_squash).
-  if [ "$SW_USER" ] && [ ! -r "$data" ] && [ "$own_uid" = 0 ]; then
-    env -i PATH="$PATH" LC_ALL=C su -s /bin/sh -c "$SELF" "$SW_USER" gather instance "$1" 2>/dev/null
+  if needs_servers_user "$data"; then
+    look_as_servers instance "$1"
     return
   fi
   as_field "$(cd "$data" 2>/dev/null && pwd -P)"

@@ -20,15 +20,16 @@ part_marked() { # the directory $instance with its mark, if it has data
   done
 }
 
+part_root() { one_root "$instance"; }
+
 one_root() {
+  if [ -d "$1" ] && needs_servers_user "$1"; then
+    look_as_servers root "$1"
+    return
+  fi
   for instance in "$1"/[0-9]*; do
     case ${instance##*/} in *[!0-9]*) continue ;; esac
-    # An NFS server may deny access to root but allow the servers' user (root_squash).
-    if [ "$SW_USER" ] && [ ! -r "$instance" ] && [ "$own_uid" = 0 ]; then
-      env -i PATH="$PATH" LC_ALL=C su -s /bin/sh -c "$SELF" "$SW_USER" gather marked "$instance" 2>/dev/null
-    else
-      part_marked
-    fi
+    if needs_servers_user "$instance"; then look_as_servers marked "$instance"; else part_marked; fi
   done
 }
 

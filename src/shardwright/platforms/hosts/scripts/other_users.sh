@@ -93,6 +93,9 @@ with_file() ( # <regular file> <command>...: runs the command with the file as i
   "$@"
 )
 
+# An NFS server may deny access to root but allow the owner (root_squash). For root, `test -r` of busybox does not even ask it.
+can_list() { [ -d "$1" ] && true 2>/dev/null <"$1"; } # <directory>
+
 enter_folder() { # <directory>: afterwards, use only the names of its entries, and no path
   [ "$own_uid" = 0 ] || { cd -P "$1" || return 1; return 0; }
   resolve_path "$1" && cd -P "$resolved" || return 1
@@ -127,6 +130,11 @@ clear_folder() { # [name of a file that stays]: empties the current directory, b
 as_account() { # <name> <command>...
   account=$1
   shift
+  # PAM may deny su to an account that never logs in.
+  if account_gid=$(id -g "$account" 2>/dev/null) && setpriv --reuid "$account" --regid "$account_gid" --init-groups true 2>/dev/null; then
+    env -i PATH="$PATH" LC_ALL=C setpriv --reuid "$account" --regid "$account_gid" --init-groups setsid "$@"
+    return
+  fi
   # shellcheck disable=SC2016  # expanded by the inner shell
   env -i PATH="$PATH" LC_ALL=C setsid su -s /bin/sh -c 'exec "$@"' -- "$account" sh "$@"
 }

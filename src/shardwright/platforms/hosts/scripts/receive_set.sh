@@ -56,8 +56,9 @@ into_directory() { # as its owner: on NFS, root may be nobody
   [ -z "$SW_MOUNT" ] || mountpoint -q "$SW_MOUNT" || fail "$SW_MOUNT is not mounted, or its mount is stale"
   owner=$(stat -Lc %U "$SW_DIRECTORY")
   if [ "$(id -u)" = 0 ] && [ "$owner" != root ]; then # without root's other variables
-    exec env -i PATH="$PATH" LC_ALL=C SW_CLUSTER="$SW_CLUSTER" SW_NAME="$SW_NAME" SW_SUMS="$SW_SUMS" SW_KIB="$SW_KIB" \
-      SW_DIRECTORY="$SW_DIRECTORY" SW_KEEP="$SW_KEEP" SW_SPARED="$SW_SPARED" SW_OWNERS="$SW_OWNERS" su -s /bin/sh -c "$SELF" "$owner"
+    as_account "$owner" env SW_CLUSTER="$SW_CLUSTER" SW_NAME="$SW_NAME" SW_SUMS="$SW_SUMS" SW_KIB="$SW_KIB" \
+      SW_DIRECTORY="$SW_DIRECTORY" SW_KEEP="$SW_KEEP" SW_SPARED="$SW_SPARED" SW_OWNERS="$SW_OWNERS" sh -c "$SELF"
+    exit
   fi
   enter_folder "$SW_DIRECTORY" || exit 1
   receive . $((SW_KIB + SW_KIB / 10)) "$SW_DIRECTORY"

@@ -70,10 +70,10 @@ drop_units() {
   if [ -d /run/systemd/system ]; then systemctl daemon-reload; fi
 }
 
-as_owner() { # <directory> <command>...: an NFS server may deny access to root but allow the owner (root_squash)
+as_owner() { # <directory> <command>...: see `can_list`
   place=$1
   shift
-  if [ -r "$place" ] || [ "$(id -u)" != 0 ]; then "$@"; else as_account "$(stat -c %U "$place")" "$@"; fi
+  if can_list "$place" || [ "$(id -u)" != 0 ]; then "$@"; else as_account "$(stat -c %U "$place")" "$@"; fi
 }
 
 drop_folders() { # <directory>...: innermost first; one that still has something in it stays
@@ -90,11 +90,11 @@ drop_data() { # <mark> <directory>: only a directory that the guard marked as th
     refuse data-unmarked "$2 has no mark of this cluster, so it was left" "look at what it is; if it is yours: rm -r $2"
   fi
   # On NFS, a second line names the export.
-  found=$(with_file "$2/.shardwright-node" head -n 1) || { [ ! -r "$2" ] && found=$(as_owner "$2" head -n 1 "$2/.shardwright-node"); } ||
+  found=$(with_file "$2/.shardwright-node" head -n 1) || { ! can_list "$2" && found=$(as_owner "$2" head -n 1 "$2/.shardwright-node"); } ||
     return 1
   [ "$found" = "$1" ] || refuse data-of-another "$2 is marked '$found', wanted '$1', so it was left" "look at what it is"
   # Remove the mark last, so that the next run can continue an interrupted removal.
-  if [ -r "$2" ]; then
+  if can_list "$2"; then
     in_folder "$2" clear_folder .shardwright-node && drop_files "$2/.shardwright-node" || return 1
   else
     as_owner "$2" find "$2" -xdev -mindepth 1 ! -name .shardwright-node ! -type d -exec rm -f -- {} + || return 1
@@ -164,7 +164,7 @@ detach() { # <mount point>: even if it is a shell's working directory
 require_own_disks() { # <data directory>...: the original of a clone may work in a shared or bound directory
   for directory in "$@"; do
     [ -d "$directory" ] || continue
-    awk -v dir="$(cd "$directory" && pwd -P)" '
+    awk -v dir="$(readlink -f "$directory")" '
       { point = $5 == "/" ? "" : $5 }
       index(dir "/", point "/") == 1 && length(point) >= longest {
         longest = length(point); is_part = point != "" && $4 != "/"; sub(/.* - /, ""); type = $1

@@ -57,7 +57,10 @@ def unseen_error(
         hint = "check its load with top, and run again; meanwhile, ps axf there shows the command that waits"
         return host_error("host-too-slow", host, text, hint=hint)
     text = f"a command failed there, so its state is unknown ({unseen})"
-    hint = "log in there, check its load with top, and that sh and its service manager answer; then run again"
+    hint = (
+        "log in there, and check its load with top, that sh and its service manager answer, "
+        "and that setpriv or su lets root become the servers' user; then run again"
+    )
     return host_error("look-failed", host, text, hint=hint)
 
 

@@ -80,7 +80,9 @@ make_directory() { # PATH POD USER:GROUP: for a new volume. Without a POD, any p
     [ -d "${1%/*}/" ] ||
         refuse volume-directory-failed "there is no directory ${1%/*}" "mount its disk, create it, or correct kubernetes.storage"
     [ ! -L "$1" ] || refuse volume-directory-failed "$1 is a symbolic link" "remove the link"
-    if [ -n "$(ls -A "$1" 2>/dev/null)" ]; then
+    if [ -z "$2" ] && [ -e "$1" ] && ! said=$(ls -A "$1" 2>&1); then
+        refuse volume-directory-failed "$1 may have the data of an earlier volume: $said" "log in as root, or as a user with sudo"
+    elif [ -n "$(ls -A "$1" 2>/dev/null)" ]; then
         [ -n "$2" ] || refuse volume-directory-used "$1 has the data of an earlier volume" "move it away, or delete it"
     elif [ "$(stat -c %u:%g:%a "$1" 2>/dev/null)" != "$3:770" ]; then
         said=$(give_directory "$1" "$3" 2>&1) ||
