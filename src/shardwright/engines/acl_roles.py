@@ -19,6 +19,8 @@ DISPENSABLE = ("debug", "flushall", "flushdb", "keys", "monitor", "save", "shutd
 """Commands that people disable, and that shardwright, replicas and Sentinels can do without."""
 DELETE_DOCUMENTS = ("ft.drop", "ft.dropindex", "ft._dropifx", "ft._dropindexifx")
 """With these commands, RediSearch can delete all keys of an index. No category holds them all."""
+_SLOT_STREAM = ("~*", "+select", "+pfcount", "+@write", "-flushall", "-flushdb", "-swapdb")
+_NAMES_OF_SYNCSLOTS = ("@all", "@admin", "@dangerous", "@slow", "cluster", "cluster|syncslots")
 
 
 class Role(StrEnum):
@@ -109,6 +111,25 @@ def grants(rules: str) -> tuple[frozenset[str], frozenset[str]]:
     selectors = (grants(rule[1:].removesuffix(")")) for rule in parts if is_selector(rule))
     patterns |= {f"({' '.join(sorted(limits | commands))})" for limits, commands in selectors}
     return frozenset(patterns) | _databases(root) | held_roles(rules) | _later_rules(root), allowed(root)
+
+
+def covers(rules: Sequence[str], needed: Sequence[str]) -> bool:
+    """Whether the root rules allow all of `needed`, in every database."""
+    (patterns, commands), (_, wanted) = grants(" ".join(rules)), grants(" ".join(needed))
+    has_patterns = {rule for rule in needed if rule[0] in "~&"} <= patterns
+    return has_patterns and wanted <= commands and not any(rule.startswith("db=") for rule in patterns)
+
+
+def may_stream_slots(rules: Sequence[str]) -> bool:
+    """Whether a user may surely run all that the source of an atomic slot migration of Valkey sends to the target."""
+    for selector in filter(is_selector, rules):
+        if may_stream_slots(split_rules(selector[1:-1])):
+            return True
+    # `covers` knows no categories of commands that are newer than Redis 7.0. So any such command may be a write.
+    if any(rule.startswith("-") for rule in _later_rules(rules)):
+        return False
+    deciding = [rule for rule in rules if rule[1:].lower() in _NAMES_OF_SYNCSLOTS]
+    return bool(deciding) and deciding[-1].startswith("+") and covers(rules, _SLOT_STREAM)
 
 
 def held_roles(rules: str) -> frozenset[str]:

@@ -14,7 +14,7 @@ from dataclasses import dataclass, field
 
 from shardwright.app.adopt.details import Details, renamed_error
 from shardwright.app.adopt.losses import left_out
-from shardwright.engines.acl_roles import Role, acl_rules, grants, is_selector, split_rules
+from shardwright.engines.acl_roles import Role, acl_rules, covers, grants, is_selector, split_rules
 from shardwright.errors import PlanError
 from shardwright.model.auth_state import DEFAULT, OPERATOR, REPLICA
 from shardwright.model.login import Login
@@ -235,7 +235,7 @@ def _sentinel_users(
 
 def _operator(login: User, denials: Sequence[str], access: Access, result: AdoptedUsers) -> None:
     """Shardwright keeps the given login, if that may do everything that it needs."""
-    if not _covers((*split_rules(login.rules), *denials), (*_EVERYTHING.split(), *_UNUSED)):
+    if not covers((*split_rules(login.rules), *denials), (*_EVERYTHING.split(), *_UNUSED)):
         _add(OPERATOR, Role.OPERATOR, access, result)
     elif login.name != DEFAULT:
         result.entries[login.name]["role"] = Role.OPERATOR.value
@@ -262,7 +262,7 @@ def _replication(
             _widen(users[name], denials, needed, result)
             return
     default = users[DEFAULT]
-    if not default.administers or not _covers((*split_rules(default.rules), *denials), needed):
+    if not default.administers or not covers((*split_rules(default.rules), *denials), needed):
         _add(REPLICA, Role.REPLICATION, access, result)
 
 
@@ -274,7 +274,7 @@ def _replication_logins(details: Details) -> Iterator[tuple[str, Secret]]:
 def _widen(user: User, denials: Sequence[str], needed: Sequence[str], result: AdoptedUsers) -> None:
     entry, rules = result.entries[user.name], split_rules(user.rules)
     entry["role"] = Role.REPLICATION.value
-    if _covers((*rules, *denials), needed):
+    if covers((*rules, *denials), needed):
         return
     if not any(map(is_selector, rules)) and grants(user.rules)[1] <= grants(" ".join(needed))[1]:
         del entry["acl"], entry["rules"]
@@ -282,13 +282,6 @@ def _widen(user: User, denials: Sequence[str], needed: Sequence[str], result: Ad
         entry["acl"] = f"{entry['acl']} ({' '.join(needed)})"
     text = f"the user {user.name} also gets the rights of the role replication: the guard on each host logs in as it"
     result.notes.append(Finding("adopt-adds-user", Severity.WARNING, user.name, text, "see  shardwright explain users"))
-
-
-def _covers(rules: Sequence[str], needed: Sequence[str]) -> bool:
-    """Whether the root rules allow all of `needed`, in every database."""
-    (patterns, commands), (_, wanted) = grants(" ".join(rules)), grants(" ".join(needed))
-    has_patterns = {rule for rule in needed if rule[0] in "~&"} <= patterns
-    return has_patterns and wanted <= commands and not any(rule.startswith("db=") for rule in patterns)
 
 
 def _add(name: str, role: Role, access: Access, result: AdoptedUsers) -> None:

@@ -10,7 +10,7 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from types import MappingProxyType
 
-from shardwright.engines.acl_roles import Role
+from shardwright.engines.acl_roles import Role, may_stream_slots
 from shardwright.errors import Problem, SpecError
 from shardwright.members.replication.vanished_hosts import inventory_addresses
 from shardwright.members.settings.server_configuration import persistence_settings
@@ -92,6 +92,7 @@ def place(spec: ClusterSpec, seats: Sequence[Seat]) -> Topology:
         defaults=file_defaults(spec),
         by_host=sized_by_host(spec),
         forms_quickly=_guard_may_configure(spec),
+        may_stream_slots=may_stream_slots(spec.security.member_user(Role.REPLICATION).rules),
         max_unavailable=spec.most_unavailable,
     )
 

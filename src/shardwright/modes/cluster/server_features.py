@@ -10,6 +10,7 @@ from shardwright.engines.product import Capability
 from shardwright.engines.version import Version
 from shardwright.errors import SpecError
 from shardwright.modes.cluster.observation import NodeView
+from shardwright.modes.cluster.topology import Topology
 
 
 def supports(view: NodeView, what: Capability) -> bool:
@@ -20,8 +21,8 @@ def supports(view: NodeView, what: Capability) -> bool:
         return False
 
 
-def moves_atomically(view: NodeView) -> bool:
-    """Whether the server supports atomic migrations, and has only database 0 and no modules.
+def moves_atomically(view: NodeView, topology: Topology) -> bool:
+    """Whether the server supports atomic migrations, has the rights for them, and has only database 0 and no modules.
 
     The target of an atomic migration passes the source's commands on to its replicas, `SELECT` included, between its own
     writes. It does not note the change of the database, so its replicas apply later writes to the wrong one. Empty
@@ -30,7 +31,8 @@ def moves_atomically(view: NodeView) -> bool:
     Valkey refuses an atomic migration if a module does not declare support for it. If it does, the module's keys arrive
     as its own commands, which the replication user may not be allowed to run.
     """
-    return supports(view, Capability.ATOMIC_SLOT_MIGRATION) and not view.modules and databases(view) == 1
+    is_able = supports(view, Capability.ATOMIC_SLOT_MIGRATION) and topology.may_stream_slots
+    return is_able and not view.modules and databases(view) == 1
 
 
 def can_import_slots(views: Collection[NodeView]) -> bool:

@@ -55,6 +55,7 @@ class Topology:
         down: seats that this run goes on without. Nobody asks them, and a fitted topology has them nowhere else.
         forms_quickly: whether elections may be off while a new cluster forms. If the run ends then, the guard turns them
             on. So each server needs a guard, and the login of replicas needs that right.
+        may_stream_slots: whether the login of replicas has the rights for Valkey's atomic migrations, which use it.
         modules: the modules of every server.
         defaults: see `file_defaults`.
         by_host: see `Servers`.
@@ -90,6 +91,7 @@ class Topology:
     max_unavailable: int = 1
     used_spares: frozenset[Seat] = frozenset()
     asked_primaries: frozenset[Seat] = frozenset()
+    may_stream_slots: bool = True
 
     def leaving_out(self, hosts: Collection[str]) -> Topology:
         """The topology for a run that writes no files on these hosts."""

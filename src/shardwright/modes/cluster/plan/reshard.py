@@ -106,7 +106,7 @@ def _step(move: Move, topology: Topology, state: ClusterState, importing: bool, 
     if imported:
         receivers = next(shard.members for shard in topology.shards if target.seat in shard.members)
         imported = all(have_same_modules(source.view, state.nodes[seat].view) for seat in receivers)
-    atomic = imported or (moves_atomically(source.view) and moves_atomically(target.view))
+    atomic = imported or (moves_atomically(source.view, topology) and moves_atomically(target.view, topology))
     return MigrateSlots(move[0], source.id, move[1], target.id, move[2], atomic, databases(target.view), imported)
 
 

@@ -40,7 +40,7 @@ def large_keys(topology: Topology, state: ClusterState, context: RunContext) -> 
     primaries = {seat: node.view for seat, node in state.nodes.items() if node.role is Role.PRIMARY and node.slots}
     limit = _move_limit(topology)
     importing = can_import_slots(state.views.values())
-    limits = {seat: limit for seat, view in primaries.items() if not importing and not moves_atomically(view)}
+    limits = {seat: limit for seat, view in primaries.items() if not importing and not moves_atomically(view, topology)}
     loads = {seat: view.load for seat, view in primaries.items()}
     return large_key_findings(topology.name, loads, limits, context.transport, context.progress, deep=context.deep)
 
