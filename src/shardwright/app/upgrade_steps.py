@@ -71,6 +71,13 @@ class _Step:
 
 _STEPS = (
     _Step(
+        "0.9.0",
+        "alerts",
+        lambda one: one.spec.exporter is not None and not one.by_chart,
+        "alert rules and dashboards of earlier releases are out of date: they can report a healthy server as faulty",
+        f"write them again, and load them:  shardwright monitoring {ENVIRONMENT} --out monitoring",
+    ),
+    _Step(
         "0.8.0",
         "rolling restarts",
         lambda one: one.spec.mode is not Mode.STANDALONE,
@@ -102,13 +109,6 @@ _STEPS = (
         f"while CONFIG is disabled, a deploy now adds the user {STAND_IN} even if you have an operator. It may run "
         "CONFIG, and has the password of default, or a public one if default has none",
         "clients need no change. To avoid it, give default the role operator under users:  shardwright explain users",
-    ),
-    _Step(
-        "0.7.0",
-        "alerts",
-        lambda one: one.spec.exporter is not None and not one.by_chart,
-        "alert rules and dashboards of earlier releases are out of date: they count an emptied spare as a missing server",
-        f"write them again, and load them:  shardwright monitoring {ENVIRONMENT} --out monitoring",
     ),
     _Step(
         "0.6.0",
