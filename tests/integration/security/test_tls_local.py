@@ -15,7 +15,7 @@ import redis
 from tests.kit.loopback.servers import bundled_binary
 from tests.kit.monitoring.metrics import EXPORTER, alert_metrics, scrape
 from tests.kit.projects.ansible_runs import Played
-from tests.kit.projects.certificates import Authority, openssl
+from tests.kit.projects.certificates import ONLY_TLS_1_3, Authority, openssl
 from tests.kit.projects.environments import CANARY
 from tests.kit.projects.local_cluster import Local, claimed, read_until
 from tests.kit.traffic.writer import writing
@@ -284,3 +284,21 @@ def test_expired_certificates_are_named_and_a_deploy_replaces_them(local: Local)
     renewed = local.run()
     assert renewed.proved, renewed
     assert "Verify return code: 0 (ok)" in s_client(local, local.ports[0])
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("limited_by", ["servers", "host"])
+def test_a_cluster_forms_and_grows_with_only_tls_1_3(local: Local, limited_by: str, monkeypatch) -> None:
+    spec = local.spec("tls: true").replace("replicas: 1", "replicas: 0")
+    if limited_by == "servers":
+        spec += "settings: {tls-protocols: TLSv1.3}\n"
+    else:
+        (local.directory / "openssl.cnf").write_text(ONLY_TLS_1_3)
+        variables = local.environ() | {"OPENSSL_CONF": str(local.directory / "openssl.cnf")}
+        monkeypatch.setattr(local, "environ", lambda: variables)
+    for shards in (3, 4):
+        local.write(spec.replace("shards: 3", f"shards: {shards}"))
+        result = local.shardwright("deploy", ".")
+        assert result.code == 0, result
+        info = cli(local, local.ports[0], "--tls", "--cacert", "tls/ca.crt", "CLUSTER", "INFO")
+        assert f"cluster_size:{shards}" in info

@@ -22,6 +22,9 @@ SAVED: dict[str, Callable[[str], bytes]] = {
 }
 """Ways in which editors and exports save PEM text."""
 
+ONLY_TLS_1_3 = "openssl_conf = a\n[a]\nssl_conf = b\n[b]\nsystem_default = c\n[c]\nMinProtocol = TLSv1.3\n"
+"""An openssl.cnf, as a host with a strict policy has it."""
+
 
 def openssl(*words: object, text: str = "") -> str:
     """Run openssl. Returns its output.

@@ -11,7 +11,7 @@ from pathlib import Path
 import pytest
 from tests.kit.fake_cluster.shell import FakeShell
 from tests.kit.ports import block
-from tests.kit.projects.certificates import Authority
+from tests.kit.projects.certificates import ONLY_TLS_1_3, Authority
 from tests.kit.waiting import wait_for
 
 from shardwright.app.environment import Environment
@@ -42,8 +42,19 @@ def test_the_script_tells_an_open_port_from_a_closed_one() -> None:
     assert "refused" in found[0][1].lower()
 
 
-def test_with_tls_both_sides_must_accept_each_other(tmp_path: Path) -> None:
+LIMITS = {
+    "any version": ((), ""),
+    "servers with TLS 1.2": (("-tls1_2",), ""),
+    "servers with TLS 1.3": (("-tls1_3",), ""),
+    "no cipher for TLS 1.2": (("-cipher", "PSK"), ""),
+    "a host with TLS 1.3": ((), ONLY_TLS_1_3),
+}
+
+
+@pytest.mark.parametrize(("options", "policy"), LIMITS.values(), ids=LIMITS)
+def test_with_tls_both_sides_must_accept_each_other(tmp_path: Path, options: tuple[str, ...], policy: str) -> None:
     """The first peer is a good one, the second shows a foreign certificate, the third refuses ours."""
+    (tmp_path / "openssl.cnf").write_text(policy)
     ours, foreign = Authority(tmp_path), Authority(tmp_path, "foreign")
     between = Authority(tmp_path, "between", ours)
     cert, key = between.leaf("ours", "127.0.0.1")
@@ -53,14 +64,15 @@ def test_with_tls_both_sides_must_accept_each_other(tmp_path: Path) -> None:
         for port, (issuer, trusted) in zip(ports, peers, strict=False):
             leaf = issuer.leaf(f"peer-{port}", "127.0.0.1")
             words = ["-accept", str(port), "-cert", leaf[0], "-key", leaf[1], "-CAfile", trusted.cert, "-Verify", "1"]
-            command = ["openssl", "s_server", "-quiet", "-verify_return_error", *words]
+            command = ["openssl", "s_server", "-quiet", "-verify_return_error", *words, *options]
             server = running.enter_context(
                 subprocess.Popen(command, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
             )
             running.callback(server.terminate)
             wait_for(partial(listens, port), f"openssl listens on {port}")
         places = {Seat(str(port), "h1"): Endpoint("127.0.0.1", 1, port) for port in ports[:3]}
-        output = here(bus_prober.probe_script(places.values(), str(tmp_path)), 60)
+        script = bus_prober.probe_script(places.values(), str(tmp_path))
+        output = here(f"export OPENSSL_CONF='{tmp_path}/openssl.cnf'\n{script}", 60)
     found = {target.name: reason for target, reason in bus_prober.closed_ports(output.lines, places) or ()}
     assert found.keys() == {str(port) for port in ports[1:3]}
     assert "verify error" in found[str(ports[1])]

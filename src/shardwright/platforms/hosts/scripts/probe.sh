@@ -12,14 +12,19 @@ elif command -v nc >/dev/null; then how=nc
 else echo 'no-means'; exit 0; fi
 try() {
   case $how in
-    openssl) # not TLS 1.3: with that, the server refuses a certificate only after the handshake
+    openssl)
       case $1 in *:*) place=[$1]:$2 ;; *) place=$1:$2 ;; esac
-      heard=$(timeout "$limit" openssl s_client -no_tls1_3 -verify_return_error ${by_address:+-verify_ip "$1"} -connect "$place" \
-        -CAfile "$trust/ca.crt" -cert "$trust/server.pem" -cert_chain "$trust/server.pem" -key "$trust/server.pem" \
-        2>&1 </dev/null) && return
-      code=$?
+      # TLS 1.2 tells at once. With TLS 1.3, the server refuses a certificate only after the handshake, and accepts it in silence.
+      for manner in -no_tls1_3 -ign_eof; do
+        heard=$(timeout "$limit" openssl s_client "$manner" -verify_return_error ${by_address:+-verify_ip "$1"} -connect "$place" \
+          -CAfile "$trust/ca.crt" -cert "$trust/server.pem" -cert_chain "$trust/server.pem" -key "$trust/server.pem" \
+          2>&1 </dev/null) && return
+        code=$?
+        [ $code = 124 ] || continue
+        case $heard in *'Verify return code: 0 '*) return 0 ;; *) break ;; esac
+      done
       printf '%s\n' "$heard" | grep -m 1 -e '^verify error' -e alert -e refused -e route -e 'wrong version' || echo 'no TLS'
-      return $code
+      return "$code"
       ;;
     bash) timeout "$limit" bash -c 'exec 3<>"/dev/tcp/$0/$1"' "$1" "$2" 2>&1 ;;
     python3) timeout "$limit" python3 -c '
