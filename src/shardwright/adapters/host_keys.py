@@ -41,7 +41,7 @@ class HostKeys:
             return [entry for entry in entries if entry.marker == marker and entry.matches(name)]
 
         without_port = login.key_alias or login.hostname
-        # pyinfra saves a new key under the host's name, even if it has an alias.
+        # pyinfra 3.10 saves a new key under the host's name, even if it has an alias.
         self._own = lines("", self._name) or lines("", self._saved_as)
         # A line without the port can vouch for a key, but not contradict one: it may be about another sshd.
         self._accepted = self._own or lines("", without_port)
@@ -119,10 +119,6 @@ class HostKeys:
             self._read()
             if not self.knows(key):
                 known_hosts.append(self._login.known_hosts[0], line_for(self._name, key.asbytes()))
-
-    def take_back(self, key: paramiko.PKey) -> None:
-        """Undo `save`. Raises `OSError` if the file can't be written."""
-        known_hosts.take_back(self._login.known_hosts[0], line_for(self._name, key.asbytes()))
 
     def _refuse_revoked(self, shown: bytes, certificate: Certificate | None) -> None:
         for entry in self._revoked:

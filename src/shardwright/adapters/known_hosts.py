@@ -21,6 +21,7 @@ from shardwright.model.input_limits import CONFIGURATION_BYTES
 
 AUTHORITY = "@cert-authority"
 REVOKED = "@revoked"
+_START_OF_NAMES = re.compile(rb"\s*(@\S+\s+\S*|[^#\s]\S*)")
 
 
 @dataclass(frozen=True, slots=True)
@@ -76,18 +77,29 @@ def append(file: str, line: str) -> None:
         lines.write(line_end + line.encode())
 
 
-def take_back(file: str, line: str) -> None:
-    """Undo the last appending of `line`, which may have continued a line without an end.
+def take_back(file: str, line: str) -> bool:
+    """Undo the last appending of `line`, which may have continued a line without an end. Returns whether there was one.
 
     It works in place: nothing before that text is written, and links, owner and mode stay.
     """
+    if _last_appended(b"".join(_lines(file)), line.encode()) < 0:
+        return False  # the file may be read-only
     with open(file, "rb+") as lines:
         _wait_for_other_runs(lines.fileno())
-        before, found, after = lines.read().rpartition(line.encode())
-        if found:
-            lines.seek(len(before))
-            lines.write(after)
+        text = lines.read()
+        if (start := _last_appended(text, line.encode())) >= 0:
+            lines.seek(start)
+            lines.write(text[start:].removeprefix(line.encode()))
             lines.truncate()
+    return True
+
+
+def _last_appended(text: bytes, line: bytes) -> int:
+    """Where `line` begins, or -1. The end of a line about `prod-cache-1` is no line about `cache-1`."""
+    start = text.rfind(line)
+    while start > 0 and _START_OF_NAMES.fullmatch(text, text.rfind(b"\n", 0, start) + 1, start):
+        start = text.rfind(line, 0, start)
+    return start
 
 
 def _wait_for_other_runs(descriptor: int) -> None:

@@ -54,6 +54,8 @@ CASES = {
     "known-second-key": Case(FOREIGN_CA + "{name} {other}\n{name} {key}\n"),
     "known-despite-expiry": Case(OUR_CA + "{name} {key}\n", server="expired"),
     "known-despite-nameless": Case(OUR_CA + "{name} {key}\n", server="nameless"),
+    "known-by-alias": Case(FOREIGN_CA + "alias {key}\n", options="HostKeyAlias alias"),
+    "known-by-both-names": Case("{name} {key}\n" + FOREIGN_CA + "alias {key}\n", options="HostKeyAlias alias"),
     "known-bastion": Case(OUR_CA + "{name} {key}\n", options="ProxyJump {alias}.gate"),
     "certified": Case(OUR_CA, server="certified"),
     "certified-without-port": Case("@cert-authority {address} {ca}\n", server="certified"),
@@ -66,6 +68,8 @@ CASES = {
     "changed-with-blanks": Case("  {name}\t {other}\r\n", CHANGED),
     "changed-wildcard": Case("[*]:71??,!other {other}\n", CHANGED),
     "changed-alias": Case("alias {other}\n", CHANGED, options="HostKeyAlias alias"),
+    "changed-alias-wildcard": Case("ali?s {other}\n", CHANGED, options="HostKeyAlias alias"),
+    "changed-alias-old-name": Case("{name} {key}\nali?s {other}\n", CHANGED, options="HostKeyAlias alias"),
     "changed-second-file": Case("", CHANGED, more_lines=FOREIGN_CA + "{name} {other}\n"),
     "changed-system-file": Case(
         "", CHANGED, more_lines="{name} {other}\n", options="UserKnownHostsFile {file}\nGlobalKnownHostsFile {file}.2"
@@ -184,11 +188,11 @@ Host {alias} {alias}.gate
         ssh = Ssh(config=str(self.config), sudo=False, strict_host_key=self.cases[alias].strict)
         return HostSpec(alias, self.host.address, (6379,), connect=alias, ssh=ssh)
 
-    def own_inventory(self, group="cache"):
+    def own_inventory(self, group="cache", **data):
         hosts = []
         for alias, case in self.cases.items():
             strictness = {"ssh_strict_host_key_checking": "yes"} if case.strict else {}
-            hosts.append((alias, {"ssh_config_file": str(self.config), **strictness}))
+            hosts.append((alias, {"ssh_config_file": str(self.config), **strictness, **data}))
         return f"{group} = {hosts!r}\n"
 
     def pyinfra(self, inventory, script, *flags, **more_variables):
@@ -257,18 +261,23 @@ def test_a_changed_host_of_the_users_inventory_gets_no_deploy_even_from_a_second
     assert home.host.exec("test -e /etc/shardwright", check=False).returncode == 1
 
 
-def add_new_host(home):
+def add_new_host(home, options=""):
     """Neither the ssh configuration nor the inventory says what to do with new hosts."""
-    home.add("new", Case(""))
+    home.add("new", Case("", options=options))
     home.config.write_text(re.sub(".*StrictHostKeyChecking.*", "", home.config.read_text()))
 
 
 @pytest.mark.parametrize(
-    "first_line", ["", pytest.param(CHECK_FIRST, marks=pytest.mark.long)], ids=["plain", "checked"]
+    ("first_line", "options"),
+    [
+        pytest.param("", "", id="plain"),
+        pytest.param(CHECK_FIRST, "", id="checked", marks=pytest.mark.long),
+        pytest.param("", "HostKeyAlias alias", id="alias", marks=pytest.mark.long),
+    ],
 )
-def test_in_ci_an_unknown_host_of_the_cluster_gets_nothing_until_its_key_is_recorded(home, first_line):
-    add_new_host(home)
-    inventory = f"{first_line}\n{home.own_inventory()}"
+def test_in_ci_an_unknown_host_of_the_cluster_gets_nothing_until_its_key_is_recorded(home, first_line, options):
+    add_new_host(home, options)
+    inventory = f"{first_line}\n{home.own_inventory(ssh_known_hosts_file=str(home.folder / 'new'))}"
     result = home.pyinfra(inventory, SCRIPT + DEPLOY + FACT, CI="true")
     assert result.returncode == 3, result.stderr
     assert "[host-key-unknown]" in result.stderr
@@ -277,7 +286,8 @@ def test_in_ci_an_unknown_host_of_the_cluster_gets_nothing_until_its_key_is_reco
     assert home.changed_files() == []
     assert home.host.exec("test -e /etc/shardwright", check=False).returncode == 1
 
-    (home.folder / "new").write_text(run("ssh-keyscan", "-p", str(PORTS["plain"]), home.host.address).stdout)
+    scanned = run("ssh-keyscan", "-p", str(PORTS["plain"]), home.host.address).stdout
+    (home.folder / "new").write_text(re.sub(r"(?m)^\S+", "alias", scanned) if options else scanned)
     result = home.pyinfra(inventory, SCRIPT + DEPLOY, "--dry", CI="true")
     assert result.returncode == 0, result.stderr
 
@@ -288,9 +298,7 @@ def test_a_new_host_is_accepted_if_the_user_has_chosen_that(home, keys, choice):
     add_new_host(home)
     inventory, deploy = home.own_inventory(), DEPLOY
     if choice == "inventory":
-        inventory = inventory.replace(
-            "'ssh_config_file'", "'ssh_strict_host_key_checking': 'accept-new', 'ssh_config_file'"
-        )
+        inventory = home.own_inventory(ssh_strict_host_key_checking="accept-new")
     elif choice == "configuration":
         home.config.write_text(f"{home.config.read_text()}  StrictHostKeyChecking accept-new\n")
     elif choice == "spec":
@@ -298,20 +306,64 @@ def test_a_new_host_is_accepted_if_the_user_has_chosen_that(home, keys, choice):
     elif choice == "file of the spec":
         (home.folder / "pinned").write_text(f"* {keys['key']}\n* {keys['rsa']}\n")
         deploy = DEPLOY.replace('"security"', '"ssh": {"known_hosts": "pinned"}, "security"')
-    result = home.pyinfra(inventory, SCRIPT + deploy, "--dry", CI="" if choice == "outside CI" else "true")
+    result = home.pyinfra(inventory, SCRIPT + deploy + FACT, "--dry", CI="" if choice == "outside CI" else "true")
     assert result.returncode == 0, result.stderr
+    assert home.reached() == {"new"}
     assert home.changed_files() == ["new"]
 
 
+UPLOAD = "host.put_file(__import__('io').StringIO('reached new'), 'reached')\n"
+RSYNC = "host.rsync('deploy.py', 'reached', flags=[])\n"
+
+
+@pytest.mark.parametrize(
+    "operation",
+    [
+        pytest.param(FACT, id="command"),
+        pytest.param(UPLOAD, id="upload", marks=pytest.mark.long),
+        pytest.param(RSYNC, id="rsync", marks=pytest.mark.long),
+    ],
+)
+def test_in_ci_an_unknown_host_gets_nothing_from_operations_before_our_call(home, operation):
+    add_new_host(home)
+    result = home.pyinfra(home.own_inventory(), SCRIPT + operation + DEPLOY, CI="true")
+    assert home.reached() == set()
+    assert result.returncode == 3, result.stderr
+    assert "[host-key-unknown]" in result.stderr
+    assert home.changed_files() == []
+
+
 @pytest.mark.long
-def test_in_ci_new_hosts_outside_the_cluster_are_left_to_pyinfra(home):
+def test_in_ci_an_import_in_the_inventory_covers_scripts_that_never_import_us(home):
+    add_new_host(home)
+    script = SCRIPT.replace("from shardwright.deploys import cluster\n", FACT)
+    result = home.pyinfra(f"import shardwright.inventory\n{home.own_inventory()}", script, CI="true")
+    assert home.reached() == set()
+    assert "[host-key-unknown]" in result.stderr
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("secret", [{"ssh_password": "a-login-password"}, {"ssh_forward_agent": True}], ids=str)
+def test_in_ci_an_unknown_host_gets_no_login_that_has_a_secret(home, secret):
+    add_new_host(home)
+    result = home.pyinfra(
+        f"{CHECK_FIRST}\nweb = ['@local']\n{home.own_inventory(**secret)}", SCRIPT + DEPLOY, CI="true"
+    )
+    assert not re.search(r"\[new\] +Connected", result.stderr)
+    assert result.returncode == 3, result.stderr
+    assert "[host-key-unknown]" in result.stderr
+
+
+@pytest.mark.long
+def test_in_ci_a_new_host_outside_the_cluster_stops_the_run_before_the_deploy(home):
     home.add_all(["known"])
     cluster = home.own_inventory()
     del home.cases["known"]
     add_new_host(home)
     result = home.pyinfra(cluster + home.own_inventory("web"), SCRIPT + DEPLOY, "--dry", CI="true")
-    assert result.returncode == 0, result.stderr
-    assert home.changed_files() == ["new"]
+    assert result.returncode == 3, result.stderr
+    assert re.search(r"\[host-key-unknown\].* new ", result.stderr)
+    assert home.changed_files() == []
 
 
 def test_wrong_hosts_that_pyinfra_has_accepted_get_no_command(home):
@@ -371,8 +423,10 @@ def test_the_file_of_the_spec_counts_beside_those_of_pyinfra(home, keys):
     home.add_all(["known"])
     deploy = DEPLOY.replace('"security"', '"ssh": {"known_hosts": "pinned"}, "security"')
     (home.folder / "pinned").write_text(f"* {keys['other']}\n")
-    result = home.pyinfra(home.own_inventory(), SCRIPT + deploy)
+    operation = "from pyinfra.operations import server\nserver.shell('echo reached known > reached')\n"
+    result = home.pyinfra(home.own_inventory(), SCRIPT + operation + deploy + FACT)
     assert result.returncode == 3, result.stderr
+    assert home.reached() == set()
     assert "pinned:1" in result.stderr
     (home.folder / "pinned").write_text(f"* {keys['rsa']}\n")
     result = home.pyinfra(home.own_inventory(), SCRIPT + deploy, "--dry")

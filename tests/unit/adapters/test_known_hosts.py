@@ -82,6 +82,16 @@ def test_only_the_appended_line_is_taken_back(tmp_path):
     assert (tmp_path / "real").read_bytes() == before + later
 
 
+@pytest.mark.parametrize("start", ["prod-", "other,", "@revoked ", "@revoked prod-"])
+def test_the_end_of_a_line_about_other_names_is_not_taken_back(tmp_path, start):
+    line = f"cache-1 {KEYS[0]}\n"
+    file = tmp_path / "known_hosts"
+    file.write_text(line + start + line)
+    assert take_back(str(file), line)
+    assert not take_back(str(file), line)
+    assert file.read_text() == start + line
+
+
 def test_a_job_with_its_own_home_and_configuration_uses_the_keys_there(tmp_path, monkeypatch):
     (tmp_path / ".ssh").mkdir()
     (tmp_path / ".ssh/config").write_text("User ann\n")

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable
 from dataclasses import replace
 
 from shardwright.adapters import known_hosts, ssh_login
@@ -28,6 +29,12 @@ def keys_of(name: str, ssh: Ssh, *, hostname: str, files: tuple[str, ...], saved
     return HostKeys(replace(login, hostname=hostname, port=ssh.port or login.port, known_hosts=all_files), saved_as)
 
 
-def take_back_key(file: str, name: str, key: bytes) -> None:
-    """Remove the line that the front end has just appended for this key. Raises `OSError` if that fails."""
-    known_hosts.take_back(file, known_hosts.line_for(name, key))
+def take_back_key(file: str, names: Iterable[str], key: bytes) -> None:
+    """Remove the line that the front end has appended for this key, under the first of `names` that has one.
+
+    Raises:
+        OSError: the file can't be written.
+    """
+    for name in names:
+        if known_hosts.take_back(file, known_hosts.line_for(name, key)):
+            return

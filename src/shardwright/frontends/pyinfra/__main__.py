@@ -14,6 +14,7 @@ import os
 import sys
 
 from shardwright.frontends.pyinfra.command_line import CommandLine
+from shardwright.frontends.pyinfra.host_keys import check_host_keys
 from shardwright.model.run import Command
 
 _STARTS = "Starting operation"
@@ -40,5 +41,6 @@ if __name__ == "__main__":
     if not CommandLine.narrates:
         os.environ.setdefault("PYINFRA_PROGRESS", "off")
         logging.getLogger("pyinfra").addFilter(_Quiet())
+    check_host_keys()  # the inventory may be the user's own
     sys.argv[0] = "pyinfra"
     sys.exit(run_pyinfra())

@@ -18,7 +18,7 @@ from pyinfra.api.host import Host
 from shardwright.app.hosts.hosts_over_ssh import keep_alive, login_data
 from shardwright.errors import ObservationError, about
 from shardwright.frontends.pyinfra import internals
-from shardwright.frontends.pyinfra.host_keys import check_host_keys, compare_with_spec, refuse_new_hosts
+from shardwright.frontends.pyinfra.host_keys import check_host_keys, refuse_wrong_keys
 from shardwright.model.endpoint import Endpoint
 from shardwright.model.secret import Secret
 from shardwright.platforms.hosts.bootstrap import COMMAND
@@ -119,8 +119,7 @@ class PyinfraConnections(SshConnections):
         if transport is None or not transport.is_authenticated():
             return None
         if transport is not self._current.get(host.name):
-            refuse_new_hosts([host], self._hosts)  # a host outside of --limit gets its login only now
-            compare_with_spec(host, target)
+            refuse_wrong_keys(target.state, {host: target})  # a host outside of --limit gets its login only now
             keep_alive(transport)
             self._current[host.name] = transport
         return transport

@@ -3,11 +3,14 @@
 pyinfra reads known_hosts only up to its first `@` or damaged line, and knows no wildcards, aliases or system files. It takes
 the hosts that it misses for new ones, and by default appends their keys (pyinfra issue 1944). From then on, ssh trusts these
 keys too. So for a login from before our first import, that line is taken back before the key is judged.
+
+A job of CI starts without known hosts, so each of its runs would trust whichever machine answers. There, a key that only
+pyinfra's default accepts is saved nowhere, and its host gets nothing, unless the spec of the first call accepts it.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Mapping
 from contextlib import suppress
 from dataclasses import dataclass, field, replace
 from functools import cache
@@ -28,7 +31,7 @@ from shardwright.frontends.pyinfra.ssh_internals import PyinfraLogin
 from shardwright.model.host_key import KeyFault, KeyRejected
 from shardwright.parallel import run_parallel
 from shardwright.platforms.hosts.login_errors import failed_login
-from shardwright.spec.model import HostSpec
+from shardwright.spec.model import HostSpec, Ssh
 
 _HINT = "begin the inventory with:  from shardwright.inventory import check_host_keys; check_host_keys()"
 _PARALLEL_LOGINS = 8
@@ -37,17 +40,18 @@ _PARALLEL_LOGINS = 8
 
 @dataclass
 class _Review:
-    """The logins of one run that pyinfra has judged alone: those that we reject, and those whose key it has refused."""
+    """The hosts of one run that we reject, those whose key pyinfra has refused, and what was compared with a spec."""
 
     rejected: dict[Host, ShardwrightError] = field(default_factory=dict)
     refused_by_pyinfra: set[Host] = field(default_factory=set)
+    compared: set[tuple[Ssh, Transport | None]] = field(default_factory=set)
 
 
 _CHECKED: WeakSet[Transport] = WeakSet()
 _REVIEWS: WeakKeyDictionary[State, _Review] = WeakKeyDictionary()
 _TURN = Semaphore()
-_NEW_KEYS: set[tuple[str, bytes]] = set()
-"""The hosts that this process has accepted as new ones, and their keys."""
+_UNKNOWN: dict[Host, tuple[PyinfraLogin, PKey]] = {}
+"""In CI, the hosts with a new key that the user has not chosen to accept."""
 
 
 def check_host_keys() -> None:
@@ -66,70 +70,48 @@ def _install() -> None:
     ssh_internals.watch_logins(_before_key_exchange, _before_command)
 
 
-def refuse_wrong_keys(state: State) -> None:
-    """Refuse a run in which pyinfra has logged in to a host that ssh would reject.
+def refuse_wrong_keys(state: State, members: Mapping[HostSpec, Host]) -> None:
+    """Refuse a run in which pyinfra has logged in to a host that we reject. The spec has a say about its `members`.
 
     Raises:
         ObservationError: ``host-key-changed``, ``host-key-unknown``, or another error of a login.
     """
-    if errors := list(_review(state).rejected.values()):
-        raise merged(errors, subject="checks or changes")
-
-
-def refuse_new_hosts(specs: Iterable[HostSpec], hosts: Mapping[str, Host]) -> None:
-    """In CI, refuse those of a cluster's hosts that only pyinfra's default has accepted as new ones. Their keys don't stay.
-
-    A job starts without known hosts. So each of its runs would give the passwords to whichever machine answers.
-
-    Raises:
-        ObservationError: ``host-key-unknown``.
-    """
-    if not (_NEW_KEYS and in_ci()):
-        return
-    errors = []
-    for spec in specs:
-        host = hosts.get(spec.name)
-        if host is None or ssh_internals.transport_of(host) is None:
+    review = _review(state)
+    for spec, host in members.items():
+        transport = ssh_internals.transport_of(host)
+        if not (host.connected and transport) or host in review.rejected or (spec.ssh, transport) in review.compared:
             continue
+        try:
+            _compare_with_spec(spec, host)
+        except OSError as error:
+            review.rejected[host] = failed_login(spec, error)
+        review.compared.add((spec.ssh, transport))
+    errors = dict(review.rejected)
+    for host, (login, key) in list(_UNKNOWN.items()):
+        if host.state is state and host not in errors:
+            errors[host] = _login_error(host, login, _keys(login).unknown(key))
+    if errors:
+        raise merged(list(errors.values()), subject="checks or changes")
+
+
+def _compare_with_spec(spec: HostSpec, host: Host) -> None:
+    """Raise `KeyRejected` if `ssh.known_hosts` contradicts the host's key. Accept a new key if the spec does."""
+    is_in_file = False
+    # If the inventory names a file, the login was judged by that one.
+    if spec.ssh.known_hosts and not host.data.get("ssh_known_hosts_file"):
         # A jump host only forwards the encrypted connection.
         for login, key in ssh_internals.shown_keys(host)[:1]:
-            if (login.name, key.asbytes()) not in _NEW_KEYS:
-                continue
-            keys = _keys(login)
-            chose_new_keys = keys.accepts_new or host.data.get("ssh_strict_host_key_checking")
-            if chose_new_keys or not spec.ssh.strict_host_key or _is_in_file_of_spec(spec, login, key):
-                continue
-            with suppress(OSError):  # then it was not saved either
-                keys.take_back(key)
-            errors.append(failed_login(spec, keys.unknown(key)))
-    if errors:
-        raise merged(errors, subject="checks or changes")
-
-
-def _is_in_file_of_spec(spec: HostSpec, login: PyinfraLogin, key: PKey) -> bool:
-    with suppress(KeyRejected):
-        if file := spec.ssh.known_hosts:
-            return _keys_in(file, login).knows(key)
-    return False
-
-
-def compare_with_spec(spec: HostSpec, host: Host) -> None:
-    """Refuse a connection that contradicts `ssh.known_hosts` of the spec, unless the inventory names a file itself.
-
-    Raises:
-        ObservationError: ``host-key-changed``, or ``host-key-unknown`` for a revoked key.
-    """
-    file = spec.ssh.known_hosts
-    if not file or host.data.get("ssh_known_hosts_file"):
-        return
-    for login, key in ssh_internals.shown_keys(host)[:1]:
-        keys = _keys_in(file, login)
-        try:
-            keys.knows(key)
-        except KeyRejected as error:
-            # This login has not asked for the types in that file, so a key of another type proves nothing.
-            if error.fault is KeyFault.REVOKED or keys.rivals(key):
-                raise failed_login(spec, error) from error
+            keys = _keys_in(spec.ssh.known_hosts, login)
+            try:
+                is_in_file = keys.knows(key)
+            except KeyRejected as error:
+                # This login has not asked for the types in that file, so a key of another type proves nothing.
+                if error.fault is KeyFault.REVOKED or keys.rivals(key):
+                    raise
+    if host in _UNKNOWN and (is_in_file or not spec.ssh.strict_host_key):
+        login, key = _UNKNOWN[host]
+        _keys(login).save(key)
+        del _UNKNOWN[host]
 
 
 def misread_known_hosts(host: Host) -> ShardwrightError | None:
@@ -152,10 +134,18 @@ def _keys_in(file: str, login: PyinfraLogin) -> HostKeys:
     return _keys(replace(login, files=(file,), ssh=replace(login.ssh, known_hosts=file)))
 
 
-def _accept_new(login: PyinfraLogin, keys: HostKeys, key: PKey) -> None:
-    _NEW_KEYS.add((login.name, key.asbytes()))
-    if login.saves_new:
-        keys.save(key)
+def _login_error(host: Host, login: PyinfraLogin, error: Exception) -> ShardwrightError:
+    return failed_login(HostSpec(host.name, login.hostname, ()), error)
+
+
+def _hold_back(login: PyinfraLogin, keys: HostKeys, key: PKey) -> bool:
+    """In CI, note a new key as unknown, unless the user has chosen to accept such keys. Returns whether it is noted."""
+    host = login.host
+    # For a jump host, pyinfra has no default that accepts new keys.
+    if host is None or not in_ci() or keys.accepts_new or host.data.get("ssh_strict_host_key_checking"):
+        return False
+    _UNKNOWN[host] = login, key
+    return True
 
 
 def _before_key_exchange(login: PyinfraLogin, client: SSHClient, transport: Transport) -> None:
@@ -176,21 +166,26 @@ class _Check(MissingHostKeyPolicy):
         try:
             if self._keys.knows(key):
                 return
-            if self._login.is_strict:
+            is_held_back = _hold_back(self._login, self._keys, key)
+            # The spec may still accept the key, but it comes too late for what the login itself sends.
+            if self._login.is_strict or (is_held_back and self._login.has_secret):
                 raise self._keys.unknown(key)
         except KeyRejected:
             client.close()
             raise
+        if is_held_back:
+            return
         ssh_internals.announce_new_key(self._login, client, key)
-        _accept_new(self._login, self._keys, key)
+        if self._login.saves_new:
+            self._keys.save(key)
 
 
 def _before_command(host: Host) -> None:
     """The facts of the user's operations may come before our first call, and carry the password for sudo."""
-    if host not in _review(host.state).rejected:
+    if host not in _review(host.state).rejected and host not in _UNKNOWN:
         return
     try:
-        refuse_wrong_keys(host.state)
+        refuse_wrong_keys(host.state, {})
     except ShardwrightError as error:
         line = command_line()
         if line is None:
@@ -215,20 +210,19 @@ def _review_logins(state: State) -> _Review:
 
     def reject(host: Host, error: Exception) -> None:
         login, _ = routes[host][0]
-        review.rejected[host] = failed_login(HostSpec(host.name, login.hostname, ()), error)
+        review.rejected[host] = _login_error(host, login, error)
 
     # All lines go first, because hosts may share a jump host or an address.
     for host, route in routes.items():
         for login, key in route:
             if ssh_internals.has_refused(login, key):
                 review.refused_by_pyinfra.add(host)
-            elif ssh_internals.has_saved(login):
-                try:
-                    take_back_key(login.files[0], login.saved_as, key.asbytes())
-                except OSError as error:
-                    # If pyinfra could not write the file either, its login has failed.
-                    if host.connected:
-                        reject(host, error)
+            try:
+                take_back_key(login.files[0], ssh_internals.new_names(login), key.asbytes())
+            except OSError as error:
+                # If pyinfra could not write the file either, its login has failed.
+                if host.connected:
+                    reject(host, error)
 
     def judge(host: Host) -> None:
         try:
@@ -257,7 +251,7 @@ def _settle(login: PyinfraLogin, key: PKey) -> bool:
             )
         if keys.needs_certificate:
             return False
-        if not is_known:
-            _accept_new(login, keys, key)
+        if not is_known and not _hold_back(login, keys, key) and login.saves_new:
+            keys.save(key)
         return True
     return False

@@ -20,6 +20,10 @@ _CONFIG = "_pyinfra_ssh_config_file"
 _FILE = "_pyinfra_ssh_known_hosts_file"
 _STRICTNESS = "_pyinfra_ssh_strict_host_key_checking"
 _OVERRIDES = "_pyinfra_ssh_paramiko_connect_kwargs"
+_AGENT = "_pyinfra_ssh_forward_agent"
+_HOST = "_shardwright_host"
+_TO_HOST = ("run_shell_command", "put_file", "get_file", "rsync")
+"""The methods of the connector by which an operation reaches a host."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -31,18 +35,24 @@ class PyinfraLogin:
         ssh: the user, the port, and the files that the data names.
         hostname: what it connects to.
         saved_as: its name for the host in known_hosts.
+        alias: `HostKeyAlias`, which some versions use in place of that name; empty for none.
         files: the known_hosts files that it reads. It appends to the first.
         strictness: `StrictHostKeyChecking`.
         jumps: the hops of `ProxyJump`.
+        has_secret: whether the login itself gives the host a password, or the use of the user's agent.
+        host: pyinfra's host; None for a jump host.
     """
 
     name: str
     ssh: Ssh
     hostname: str
     saved_as: str
+    alias: str
     files: tuple[str, ...]
     strictness: str
     jumps: tuple[str, ...]
+    has_secret: bool
+    host: Host | None
 
     @property
     def is_strict(self) -> bool:
@@ -62,7 +72,7 @@ def _module() -> Any:
 def watch_logins(
     before_key_exchange: Callable[[PyinfraLogin, SSHClient, Transport], None], before_command: Callable[[Host], None]
 ) -> None:
-    """Call these for each later login and command by ssh. The clients then know no keys, so their policy sees each one.
+    """Call these for each later login, command and transfer. The clients then know no keys, so their policy sees each one.
 
     Raises:
         Unsupported: see there.
@@ -70,13 +80,18 @@ def watch_logins(
     try:
         connector_class = import_module("pyinfra.connectors.ssh").SSHConnector
         client_class = _module().SSHClient
-        connect, run_command = client_class.connect, connector_class.run_shell_command
+        connect, make_arguments = client_class.connect, connector_class.make_paramiko_kwargs
+        methods = {name: getattr(connector_class, name) for name in _TO_HOST}
     except (ImportError, AttributeError) as error:
         raise internals.Unsupported("checks host keys") from error
-    has_arguments = {_CONFIG, _FILE, _STRICTNESS, _OVERRIDES} <= inspect.signature(connect).parameters.keys()
+    has_arguments = {_CONFIG, _FILE, _STRICTNESS, _OVERRIDES, _AGENT} <= inspect.signature(connect).parameters.keys()
     has_functions = {"get_ssh_config", "get_host_keys", "get_missing_host_key_policy"} <= vars(_module()).keys()
     if not (has_arguments and has_functions):
         raise internals.Unsupported("checks host keys")
+
+    @wraps(make_arguments)
+    def arguments_with_host(connector: Any) -> dict[str, Any]:
+        return {**make_arguments(connector), _HOST: connector.host}
 
     @wraps(connect)
     def checked_connect(client: SSHClient, hostname: str, **arguments: Any) -> None:
@@ -89,17 +104,23 @@ def watch_logins(
             before_key_exchange(login, client, transport)
             return transport
 
+        arguments.pop(_HOST, None)
         arguments[_FILE] = os.devnull
         arguments[_OVERRIDES] = {**overrides, "transport_factory": checked_transport}
         connect(client, hostname, **arguments)
 
-    @wraps(run_command)
-    def checked_command(connector: Any, *words: Any, **arguments: Any) -> Any:
-        before_command(connector.host)
-        return run_command(connector, *words, **arguments)
+    def checked(method: Callable[..., Any]) -> Callable[..., Any]:
+        @wraps(method)
+        def checked_method(connector: Any, *words: Any, **arguments: Any) -> Any:
+            before_command(connector.host)
+            return method(connector, *words, **arguments)
+
+        return checked_method
 
     client_class.connect = checked_connect
-    connector_class.run_shell_command = checked_command
+    connector_class.make_paramiko_kwargs = arguments_with_host
+    for name, method in methods.items():
+        setattr(connector_class, name, checked(method))
 
 
 def _login(name: str, arguments: Mapping[str, Any]) -> PyinfraLogin:
@@ -113,14 +134,18 @@ def _login(name: str, arguments: Mapping[str, Any]) -> PyinfraLogin:
     configured_files = map(os.path.expanduser, options.get("userknownhostsfile", "~/.ssh/known_hosts").split())
     config_file = str(given[_CONFIG]) if config and given.get(_CONFIG) else None
     has_jumps = "proxyjump" in options and "sock" not in given
+    forwards_agent = options.get("forwardagent") == "yes" if given.get(_AGENT) is None else given[_AGENT]
     return PyinfraLogin(
         name=name,
         ssh=Ssh(user=given.get("username"), port=int(port), known_hosts=file, config=config_file),
         hostname=hostname,
         saved_as=hostname if port == 22 else f"[{hostname}]:{port}",
+        alias=options.get("hostkeyalias", ""),
         files=(file,) if file else tuple(configured_files),
         strictness=given.get(_STRICTNESS) or options.get("stricthostkeychecking", "ask"),
         jumps=tuple(options["proxyjump"].split(",")) if has_jumps else (),
+        has_secret=bool(given.get("password") or forwards_agent),
+        host=given.get(_HOST),
     )
 
 
@@ -155,18 +180,25 @@ def shown_keys(host: Host) -> list[tuple[PyinfraLogin, PKey]]:
 
 
 def _keys_before(login: PyinfraLogin) -> Any:
-    """What pyinfra has found for the host, or None. It reads the files once, before it appends to them."""
-    return _module().get_host_keys(login.files).lookup(login.saved_as)
+    """What pyinfra has found in the files. It reads them once, before it appends to them."""
+    return _module().get_host_keys(login.files)
 
 
-def has_saved(login: PyinfraLogin) -> bool:
-    """Whether pyinfra has taken the host for a new one, and has appended its key."""
-    return login.saves_new and _keys_before(login) is None
+def new_names(login: PyinfraLogin) -> list[str]:
+    """The names of the host under which pyinfra may have appended its key: those for which it had found none."""
+    if not login.saves_new:
+        return []
+    names = [name for name in (login.saved_as, login.alias) if name and _keys_before(login).lookup(name) is None]
+    if not names or login.saved_as in names:
+        return names
+    # The alias's line may be the user's, below one at which pyinfra stops reading. Then a second read misses it, too.
+    keys_now = _module().get_host_keys((*login.files, os.devnull))
+    return names if keys_now.lookup(login.alias) else []
 
 
 def has_refused(login: PyinfraLogin, key: PKey) -> bool:
     """Whether pyinfra has ended the login because of this key."""
-    known = _keys_before(login)
+    known = _keys_before(login).lookup(login.saved_as)
     if known is None:
         return login.is_strict
     return bool(known.get(key.get_name()) != key)

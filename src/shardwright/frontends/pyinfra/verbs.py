@@ -45,7 +45,7 @@ from shardwright.frontends.pyinfra import global_arguments, internals, wrong_cal
 from shardwright.frontends.pyinfra.call import Call
 from shardwright.frontends.pyinfra.command_line import CommandLine, command_line, spelling
 from shardwright.frontends.pyinfra.global_arguments import GlobalArguments
-from shardwright.frontends.pyinfra.host_keys import refuse_new_hosts, refuse_wrong_keys
+from shardwright.frontends.pyinfra.host_keys import refuse_wrong_keys
 from shardwright.frontends.pyinfra.inventory import default_cluster, reports_of, unclaimed_names
 from shardwright.frontends.pyinfra.members import find_spec, is_left_out, load_cluster
 from shardwright.model.backup_place import cluster_of, is_on_hosts
@@ -394,8 +394,8 @@ def _call(command: Command, spec: Spec, options: Mapping[str, object], arguments
             wrong_calls.check_arguments(command, spec, arguments)
             with known.turn:  # loading may wait for a program, and other hosts would load it again meanwhile
                 environment, members = _load(known, state, line, spec)
-            refuse_wrong_keys(state)
-            refuse_new_hosts(environment.spec.hosts, members)
+                hosts = environment.spec.kubernetes.nodes if environment.spec.kubernetes else environment.spec.hosts
+                refuse_wrong_keys(state, {one: members[one.name] for one in hosts if one.name in members})
             if line is not None:
                 line.check_limits(state.inventory)
             if is_left_out(environment, members):
