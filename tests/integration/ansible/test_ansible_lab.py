@@ -393,7 +393,7 @@ class TestFailures:
         lab.stop("h2")
         down = cluster.play("-vvv")
         explained(down, "host-unreachable", f"h2 ({hosts[1].address})")
-        assert down.code == 4
+        assert down.code == 2
         lab.start("h2")
         assert self.untouched(hosts)
 

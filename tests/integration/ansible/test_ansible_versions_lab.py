@@ -24,6 +24,7 @@ PLAY = {
     "roles": ["shardwright.deploy.deploy"],
     "post_tasks": [{"debug": {"msg": "the play goes on"}}],
 }
+LATER_PLAY = {"hosts": "localhost", "gather_facts": False, "tasks": PLAY["post_tasks"]}
 
 
 def test_the_recap_marks_the_host_that_is_off_or_changed_and_an_error_is_printed_once(lab, tmp_path):
@@ -35,7 +36,7 @@ def test_the_recap_marks_the_host_that_is_off_or_changed_and_an_error_is_printed
         "ansible_ssh_extra_args": f"-oUserKnownHostsFile={hosts[0].known_hosts}",
         "ansible_ssh_timeout": 5,
     }
-    (tmp_path / "site.yml").write_text(json.dumps([PLAY]))
+    (tmp_path / "site.yml").write_text(json.dumps([PLAY, LATER_PLAY]))
 
     def play(*options, spec=SPEC):
         members = {host.name: {"ansible_host": host.address} for host in hosts}
@@ -45,9 +46,8 @@ def test_the_recap_marks_the_host_that_is_off_or_changed_and_an_error_is_printed
 
     lab.stop("h3")
     off = play()
-    assert off.code != 0, off
-    assert off.hosts_with("unreachable") == ["h3"], off
-    assert off.hosts_with("failed") == []
+    assert off.code == 2, off
+    assert off.hosts_with("failed") == ["h3"], off
     assert (off.out + off.err).count("check that the host is up") == 1, off
     assert "the play goes on" not in off.out
 

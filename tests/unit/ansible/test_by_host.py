@@ -6,7 +6,7 @@ from shardwright.frontends.ansible.by_host import share_of, shares, unreported
 
 NAMES = {"h1": "one", "h2": "two", "h3": "three"}
 ALL = ["web", "one", "two", "three"]
-OFF = {"unreachable": True, "code": "host-unreachable", "msg": "h3 is off", "failed_hosts": {"h3": "host-unreachable"}}
+OFF = {"failed": True, "code": "host-unreachable", "msg": "h3 is off", "failed_hosts": {"h3": "host-unreachable"}}
 REFUSED = {"failed": True, "code": "hazard-not-allowed", "msg": "refused"}
 MIXED = {"failed": True, "code": "several-failures", "failed_hosts": {"h2": "port-taken", "h3": "ssh-refused"}}
 
@@ -28,11 +28,11 @@ def recap(whole, reporting):
         ({"changed": True, "changed_hosts": ["h2"]}, ALL, {"two": "changed"}),
         ({"changed": True}, ALL, {"one": "changed", "two": "changed", "three": "changed"}),
         ({"changed": True, "changed_hosts": ["h2"]}, ["localhost"], {"localhost": "changed"}),
-        (OFF, ALL, {"three": "unreachable"}),
-        (OFF | {"changed": True, "changed_hosts": ["h1"]}, ALL, {"one": "changed", "three": "unreachable"}),
+        (OFF, ALL, {"three": "failed"}),
+        (OFF | {"changed": True, "changed_hosts": ["h1"]}, ALL, {"one": "changed", "three": "failed"}),
         (OFF, ["web"], {"web": "failed"}),
         (OFF, ["one", "two"], {"one": "failed", "two": "failed"}),
-        (MIXED, ALL, {"two": "failed", "three": "unreachable"}),
+        (MIXED, ALL, {"two": "failed", "three": "failed"}),
         (REFUSED, ALL, {"one": "failed", "two": "failed", "three": "failed"}),
     ],
 )

@@ -117,28 +117,21 @@ def test_a_host_that_must_be_left_alone_is_refused(spec: str) -> None:
 
 
 @pytest.mark.parametrize(
-    ("words", "code", "how"),
+    ("words", "code"),
     [
-        (
-            "Failed to connect: ssh: connect to host 10.0.0.1 port 22: No route to host",
-            "host-unreachable",
-            "unreachable",
-        ),
-        (
-            "@@ WARNING: REMOTE HOST IDENTIFICATION HAS CHANGED! @@\nHost key verification failed.",
-            "host-key-changed",
-            "unreachable",
-        ),
-        ("No ED25519 host key is known for h1.\nHost key verification failed.", "host-key-unknown", "unreachable"),
-        ("deploy@h1: Permission denied (publickey).", "ssh-refused", "unreachable"),
-        ("Missing sudo password", "sudo-refused", "failed"),
-        ("Incorrect sudo password", "sudo-refused", "failed"),
+        ("Failed to connect: ssh: connect to host 10.0.0.1 port 22: No route to host", "host-unreachable"),
+        ("@@ WARNING: REMOTE HOST IDENTIFICATION HAS CHANGED! @@\nHost key verification failed.", "host-key-changed"),
+        ("No ED25519 host key is known for h1.\nHost key verification failed.", "host-key-unknown"),
+        ("deploy@h1: Permission denied (publickey).", "ssh-refused"),
+        ("Missing sudo password", "sudo-refused"),
+        ("Incorrect sudo password", "sudo-refused"),
     ],
 )
-def test_what_ssh_says_becomes_a_code(spec: str, words: str, code: str, how: str) -> None:
+def test_what_ssh_says_becomes_a_code(spec: str, words: str, code: str) -> None:
     result = run_task(lambda: hosts.look(*on(spec, "h1", Scripted(NoConnection(words)))))
     assert result["code"] == code
-    assert result[how] is True
+    assert result["failed"] is True
+    assert "unreachable" not in result
     assert "h1 (" in result["msg"]
     assert result["hint"]
 

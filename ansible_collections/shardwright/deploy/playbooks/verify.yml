@@ -10,5 +10,6 @@
     ~ '; name your group or pattern: -e shardwright_hosts=GROUP') }}
   gather_facts: false
   strategy: ansible.builtin.linear
+  max_fail_percentage: 0 # a failure ends the playbook, also if an earlier play has lost a host
   roles:
     - shardwright.deploy.verify

@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Collection, Mapping, Sequence
 from typing import Any
 
-from shardwright.frontends.ansible.results import UNREACHED, Result, has_failed
+from shardwright.frontends.ansible.results import Result
 
 
 def shares(whole: Result, names: Mapping[str, str], reporting: Sequence[str]) -> dict[str, Result]:
@@ -27,15 +27,11 @@ def shares(whole: Result, names: Mapping[str, str], reporting: Sequence[str]) ->
     if whole.get("changed"):  # in a deploy in parts, `changed_hosts` also has what earlier tasks have reported
         changed = [members[name] for name in whole.get("changed_hosts", ()) if name in members] or cluster
     result: dict[str, Result] = {host: {"changed": True} for host in changed}
-    if not has_failed(whole):
+    if not whole.get("failed"):
         return result
     codes = {members[name]: code for name, code in whole.get("failed_hosts", {}).items() if name in members}
-    for host, code in codes.items():
-        how = "unreachable" if code in UNREACHED else "failed"
-        result[host] = {"changed": host in changed, how: True, "code": code}
-    if not codes:
-        for host in cluster:
-            result[host] = {"changed": host in changed, "failed": True, "code": whole["code"]}
+    for host, code in (codes or dict.fromkeys(cluster, whole["code"])).items():
+        result[host] = {"changed": host in changed, "failed": True, "code": code}
     return result
 
 
@@ -60,7 +56,7 @@ def share_of(whole: Mapping[str, Any], host: str) -> Result:
     """The result of a task on this host. `whole` has the `shares`."""
     all_shares = whole.get("hosts", {})
     share: Result = dict(all_shares.get(host, {"changed": False}))
-    if has_failed(share):
+    if share.get("failed"):
         share |= {name: whole[name] for name in ("msg", "hint", "exit_code", "verdict") if name in whole}
     # Ansible shows differences only for a result that has changed.
     first_changed = next((name for name, one in all_shares.items() if one["changed"]), None)

@@ -2,14 +2,21 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from dataclasses import replace
 from typing import Any
 
 from shardwright.app.clients.connect import client_of, declared_connection
 from shardwright.app.clients.members import has_spares, with_members_if_known
+from shardwright.errors import OptionError
 from shardwright.frontends.ansible import deployments, members
 from shardwright.frontends.ansible.play import Evaluator
+
+_RESULTS = (
+    *("deploy_result", "restore_result", "storage_looked", "storage_mounted"),
+    *("host_looked", "host_admitted", "host_prepared", "host_started", "cluster_formed"),
+)
+"""What the roles register that must succeed before the servers have a new password."""
 
 
 def connection(
@@ -27,11 +34,14 @@ def connection(
 
     Raises:
         ShardwrightError: there is no such deployment or user, the spec has mistakes, or the password is missing.
+            Or the password is wanted after a deploy that has failed.
     """
     if not group and (spec or play.written(play.host, deployments.SPEC)):
         found = deployments.of_host(play, play.host, passwords=password, spec=spec)
     else:
         found = deployments.of_group(play, group, passwords=password, spec=spec)
+    if password:
+        _refuse_after_failed_deploy(play, found)
     holders = [*found.holders, play.host]  # a play for other hosts may have included the password itself
     environment = members.load(play, found.source, holders, may_install=False, passwords=password)
     environment = with_members_if_known(replace(environment, makes_ca=False))
@@ -43,3 +53,14 @@ def connection(
         )
     fields = declared_connection(environment, client_of(environment, user, "user="), reveal=password)
     return {**fields, "may_include_spares": may_include_spares}
+
+
+def _refuse_after_failed_deploy(play: Evaluator, deployment: deployments.Deployment) -> None:
+    """Ansible runs later plays after a failure if the deploy's play has a host that an earlier play has lost."""
+    for host in deployment.members:
+        for name in _RESULTS:
+            result = play.written(host, name)
+            # The user's own tasks may register the same names, but no `exit_code`.
+            if isinstance(result, Mapping) and result.get("failed") and "exit_code" in result:
+                text = f"the deploy of {host} has failed in this run, so the servers may not have this password"
+                raise OptionError("option-refused", text, hint="correct that error, and run the playbook again")

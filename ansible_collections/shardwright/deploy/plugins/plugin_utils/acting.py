@@ -61,7 +61,7 @@ class Action(ActionBase):
             return {"failed": True, "msg": f"[{CODE}] see the error above", "code": CODE}
         self.variables = task_vars or {}
         result = self.result()
-        if not results.has_failed(result) or not is_for_people(self._task):
+        if not result.get("failed") or not is_for_people(self._task):
             return result
         # A result is shown as one line of JSON, on each host. The report of a verdict is already printed.
         if "verdict" not in result and is_new_error(self._task, result["msg"]):
@@ -106,10 +106,8 @@ class Acting(Action):
         self.play.end_with_play()
         self.found, self.sources = None, {}
         reporting = self.reporting_hosts()
-        # With run_once, a failure ends the play for all hosts, but `unreachable` only for one.
-        unreachable = self._task.any_errors_fatal or not self._task.run_once
         with ending_in_order():
-            whole = results.run_task(self.work, unreachable=unreachable)
+            whole = results.run_task(self.work)
         # Only a failure under run_once sends all hosts to the user's `rescue`.
         if not reporting or whole.get("skipped") or (whole.get("failed") and has_rescue(self._task)):
             return whole
