@@ -104,6 +104,13 @@ def test_a_run_without_other_work_brings_the_patch_for_good(mode, verb):
     assert restarts(deployment) == [*deployment.kubernetes.members]
 
 
+@pytest.mark.parametrize(("new", "warnings"), [(EXACT, 1), (OPEN, 1), (PATCH, 0)])
+def test_the_preview_of_an_upgrade_to_a_faulty_release_warns(new, warnings):
+    deployment = deployed("sentinel", image("valkey/valkey:8.1"))
+    preview = deployment.deploy(image(new), dry=True).preview
+    assert [finding.code for finding in preview.warnings].count("version-faulty") == warnings
+
+
 def test_each_node_starts_the_image_before_a_template_has_it():
     deployment, tried = insecure("cluster"), set()
     nodes = {pod["spec"]["nodeName"] for pod in deployment.kubernetes.members.values()}

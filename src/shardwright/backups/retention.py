@@ -8,10 +8,10 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
-from math import ceil
+from math import ceil, inf
 
 from shardwright.backups.manifest import is_torn
-from shardwright.model.backup import BackupSet, ShardSnapshot
+from shardwright.model.backup import BackupSet, ShardSnapshot, SnapshotCheck
 from shardwright.model.backup_owner import Owner
 from shardwright.model.backup_place import Place, cluster_of, place_arguments, time_of
 from shardwright.model.option_words import ENVIRONMENT
@@ -101,10 +101,12 @@ class Expiry:
 
     Those are the interrupted ones, and all that are older than the newest `keep` whole ones. A set with a manifest that
     can't be read stays: it may be good. So do those that `Collapse` spares, and those that began after `newest`.
+    A set that an engine has refused replaces only others of its kind.
     """
 
     def __init__(self, newest: BackupSet, keep: int) -> None:
         self._newest, self._room, self._collapse = newest, keep - 1, Collapse(newest)
+        self._checked_room = inf if newest.checked is SnapshotCheck.REFUSED else keep - 1
 
     def ends(self, listed: ListedSet) -> bool:
         """Whether this is such a set. Ask once for each other set, the newest first."""
@@ -114,9 +116,11 @@ class Expiry:
             return not listed.has_manifest and cluster_of(listed.folder.name) == self._newest.cluster
         if listed.backup.cluster != self._newest.cluster:
             return False
-        is_spared, has_room = self._collapse.spares(listed), self._room > 0
+        is_spared, is_refused = self._collapse.spares(listed), listed.backup.checked is SnapshotCheck.REFUSED
+        has_room = (self._room if is_refused else self._checked_room) > 0
         if not listed.backup.partial:
             self._room -= 1
+            self._checked_room -= 0 if is_refused else 1
         return not has_room and not is_spared
 
 

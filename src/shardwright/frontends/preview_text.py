@@ -151,7 +151,9 @@ def _has_replicas(seen: Preview) -> bool:
 def _places(seen: Preview) -> str:
     """The warnings of the places that change. If the preview has an error, that names those that are refused or silent."""
     obstacles = [place for place in seen.places if place.errors] if seen.error is None else []
-    return hosts_text(obstacles) + warnings_text(place for place in seen.places if place.changes and not place.errors)
+    return hosts_text(obstacles) + warnings_text(
+        place for place in seen.places if place.changes and place not in obstacles
+    )
 
 
 def _steps(seen: Preview) -> Iterator[str]:

@@ -102,6 +102,8 @@ class SnapshotCheck(StrEnum):
     """It has the checksum that its server wrote at its end."""
     TRANSFER = "transfer"
     """Its server has sent it to the end."""
+    REFUSED = "refused"
+    """It has the right checksum, but the engine that should have read it could not."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -127,6 +129,7 @@ class ShardSnapshot:
         databases: how many numbered databases its keys need.
         slot_counts: `keys_per_slot` as text, with blanks between them. Few readers need these thousands of numbers.
         checked: how it was checked when it was made.
+        refusal: the words of the engine that has refused it in this run. They may name a key, so they are not stored.
     """
 
     shard: str
@@ -142,6 +145,7 @@ class ShardSnapshot:
     databases: int = 1
     slot_counts: str = ""
     checked: SnapshotCheck = SnapshotCheck.ENGINE
+    refusal: str = field(default="", compare=False)
 
     @property
     def counted(self) -> bool:
@@ -238,6 +242,8 @@ class BackupSet:
     @property
     def check_remark(self) -> str:
         """Text to append to a description of the set; empty if an engine has read all snapshots."""
+        if self.checked is SnapshotCheck.REFUSED:
+            return ", unchecked: an engine could not read it"
         return "" if self.checked is SnapshotCheck.ENGINE else f", only the {self.checked} was checked"
 
     @property

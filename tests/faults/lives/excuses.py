@@ -32,7 +32,7 @@ EXCUSES = {
 
 WARNINGS = {
     "version-insecure": lambda spec: True,
-    "version-faulty": lambda spec: spec.engine == ("redis", "8.8"),
+    "version-faulty": lambda spec: spec.engine in (("redis", "8.8"), ("valkey", "9.1")),
     "access-open": lambda spec: not spec.password(),
     "security-open": lambda spec: not spec.password(),
     "no-replicas": lambda spec: spec.sharded and not spec.replicas,

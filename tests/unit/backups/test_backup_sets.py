@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import subprocess
 from dataclasses import replace
 from pathlib import Path
 
@@ -10,9 +11,11 @@ import pytest
 
 from shardwright.backups.manifest import from_json, to_json
 from shardwright.backups.retention import Expiry, ListedSet
-from shardwright.model.backup import SnapshotCounts
+from shardwright.model.backup import SnapshotCheck, SnapshotCounts
+from shardwright.model.backup_owner import Owner
 from shardwright.model.backup_place import read_place
 from shardwright.model.server_modules import SearchIndexes
+from shardwright.platforms.hosts.state.host_questions import script_text
 
 PARTIAL = Path(__file__).with_name("manifest-format-2.json").read_text()
 NAME = "cache-20260101T000000Z-0000"
@@ -82,9 +85,10 @@ def test_only_a_set_that_says_so_may_lack_slots(change: dict[str, object]) -> No
 
 
 def listed(day: int, kind: str) -> ListedSet:
-    """A set that is whole (w), partial (p), torn (t) or interrupted (i). A capital has three times the keys."""
+    """A set that is whole (w), partial (p), refused (r), torn (t) or interrupted (i). A capital has three times the keys."""
     backup, name = from_json(PARTIAL), f"cache-202601{day + 10}T000000Z-0000"
     shard = replace(backup.shards[0], counts=SnapshotCounts(30 if kind.isupper() else 10, 0, 0))
+    shard = replace(shard, checked=SnapshotCheck.REFUSED) if kind == "r" else shard
     lacks = backup.missing_shards if kind in "pP" else ()
     backup = replace(backup, name=name, cluster="cache", shards=(shard,), missing_shards=lacks)
     return ListedSet(Path(name), None if kind in "ti" else backup, has_manifest=kind != "i")
@@ -97,12 +101,31 @@ def listed(day: int, kind: str) -> ListedSet:
         ("pwtiw", ".wt.w"),
         ("WPww", "WPww"),  # nor do they stand in for one with many keys
         ("WWww", ".Www"),
+        ("wwwrrr", "www.rr"),  # a set that an engine has refused replaces only its own kind
+        ("wwrrw", ".w.rw"),
+        ("rww", ".ww"),
     ],
 )
 def test_what_keep_2_leaves(before: str, after: str) -> None:
     *others, newest = (listed(day, kind) for day, kind in enumerate(before))
     expired = list(filter(Expiry(newest.backup, 2).ends, others[::-1]))
     assert "".join("." if listed(day, kind) in expired else kind for day, kind in enumerate(before)) == after
+
+
+@pytest.mark.parametrize(("before", "after"), [("www", ".ww"), ("wwwrrr", "www.rr"), ("wwrrw", ".w.rw")])
+def test_what_keep_2_leaves_of_the_copies_on_a_host(before: str, after: str, tmp_path: Path) -> None:
+    owner, folders = Owner("cache", {}, "", "", ""), []
+    for day, kind in enumerate(before):
+        backup = replace(listed(day, kind).backup, owner=owner)
+        folders.append(folder := tmp_path / backup.name)
+        folder.mkdir()
+        (folder / "manifest.json").write_text(to_json(backup))
+        (folder / backup.shards[0].file).write_text("data")
+    functions = script_text("receive_set.sh").partition("\nset -e\n")[0]
+    values = f"SW_CLUSTER=cache SW_NAME={folders[-1].name} SW_KEEP=2 SW_SPARED= SW_OWNERS={owner.digest}"
+    script = f"{script_text('other_users.sh')}\n{functions}\n{values}\nset -e\ndelete_old_sets"
+    subprocess.run(["sh", "-c", script], cwd=tmp_path, check=True)
+    assert "".join(kind if folder.exists() else "." for folder, kind in zip(folders, before, strict=True)) == after
 
 
 def test_a_slow_backup_does_not_delete_one_that_began_later() -> None:

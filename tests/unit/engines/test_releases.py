@@ -23,7 +23,9 @@ from shardwright.spec.load import loads
         ("redis 7.0.15", "7.2.17", "7.2.16"),
         ("redis 7.2.15", "7.2.17", "7.2.16"),
         ("redis 8.0.6", "8.2.11", "8.2.10"),
-        ("redis 8.10.2", "8.10.3", None),
+        ("redis 8.8.4", "8.8.6", "8.8.6"),
+        ("redis 8.10.2", "8.10.5", "8.10.5"),
+        ("redis 8.6.7", "8.6.8", None),
         ("redis 7.4.12", None, None),
         ("redis 8.12.0", None, None),
         ("valkey 7.2.16", "7.2.17", "7.2.17"),
@@ -50,7 +52,8 @@ def test_an_advisory_names_the_nearest_version_with_all_fixes(engine, in_a_clust
         ("valkey 9.1.2", "9.1.2", None, None),
         ("valkey 9.1.2", "<9.1.5", "9.1.4", "9.1.4"),
         ("valkey 9.1.5", "any", None, None),
-        ("redis 8.10.2", "8.10", "8.10.3", None),
+        ("redis 8.8.0", "8.8", "8.8.6", "8.8.6"),
+        ("redis 8.6.7", "8.6", "8.6.8", None),
         ("redis 7.0.15", "any", None, None),
         ("redis 8.0.6", "any", None, None),
         ("keydb 6.3.4", "any", None, None),
@@ -80,7 +83,7 @@ def test_the_rows_are_in_order_and_have_a_source(product):
 def test_the_default_image_of_the_chart_has_all_fixes_in_the_table(product):
     image = yaml.safe_load((ROOT / "charts/shardwright/default-images.yaml").read_text())[product]
     version = Version.parse(image.rpartition(":")[2])
-    last_fixes = map(Version.parse, release_data()[product]["advisories"][-1]["fixed"])
+    last_fixes = [Version.parse(fix) for row in release_data()[product]["advisories"][-2:] for fix in row["fixed"]]
     assert version.series in [fix.series for fix in last_fixes], "the makers must still fix its series"
     assert newest_advisory(product, version, cluster=True) is None
     assert known_faults(product, version) == []

@@ -73,6 +73,14 @@ def test_the_file_and_the_servers_words_are_told_and_never_to_repair_in_place(sh
     assert "customer" not in said
 
 
+@pytest.mark.parametrize("value", ["Listpack", "Stream listpack"])
+def test_data_in_the_encoding_of_another_release_is_not_given_up(sh: Path, value: str) -> None:
+    log = SNAPSHOT.replace("Unknown RDB\n", f"{value} integrity check failed.\n")
+    error = judged(sh, START + log).stderr
+    assert "16,378 bytes. Go back to the release that wrote it" in error
+    assert "restore a backup" not in error
+
+
 @pytest.mark.parametrize(
     "log",
     [

@@ -13,6 +13,7 @@ from shardwright.platforms.hosts.blueprint.model import Blueprint, BundleSource,
 from shardwright.platforms.hosts.state import preflight
 from shardwright.platforms.hosts.state.edit import edit_of
 from shardwright.platforms.hosts.state.engine_change import engine_paths, product_switches
+from shardwright.platforms.hosts.state.host_warnings import host_warnings
 from shardwright.platforms.hosts.state.model import DataState, HostState, MountState
 from shardwright.platforms.hosts.state.parse import parse
 
@@ -258,6 +259,22 @@ def test_the_edit_has_every_aspect_that_differs(
 def test_a_mount_on_a_bare_host(environment: Environment, blueprint: Blueprint, bare: HostState) -> None:
     wanted = replace(blueprint, mounts=(Mount("nas:/x", "/var/lib/shardwright", "nfs", "rw"),))
     assert refused(environment, wanted, bare) == ()
+
+
+@pytest.mark.parametrize(("version", "warnings"), [("9.1.2", 1), ("9.1.5", 0)])
+@pytest.mark.parametrize("runs", [True, False])
+def test_data_that_goes_to_a_faulty_release_gets_a_warning(
+    environment: Environment, blueprint: Blueprint, running: HostState, version: str, warnings: int, runs: bool
+) -> None:
+    data = replace(running.data_of("h1:6379"), written="REDIS0010  redis-ver 7.0.15  redis-bits")
+    state = replace(running, units=(), processes=(), listeners=(), data=(("h1:6379", data),))
+    if runs:
+        processes = tuple(replace(one, version="Redis server v=7.0.15 sha=0:0") for one in running.processes)
+        state = replace(running, processes=processes)
+    source = replace(BUNDLE, target=f"/opt/shardwright/valkey-{version}-66ed4219")
+    valkey = replace(blueprint, engine=replace(blueprint.engine, product="valkey", source=source))
+    codes = [code for code, _ in host_warnings(environment.spec, valkey, state)]
+    assert codes.count("version-faulty") == warnings
 
 
 def test_the_data_of_a_stopped_redis_is_not_given_to_valkey_without_consent(

@@ -21,7 +21,9 @@ from shardwright.app.executor import execute
 from shardwright.app.job import Job
 from shardwright.app.session import Session
 from shardwright.backups.control.remote_stores import remote_store
+from shardwright.backups.control.snapshot_server import refused
 from shardwright.backups.retention import lack_of
+from shardwright.engines.listpack_fault import is_listpack_refusal
 from shardwright.errors import PlanError, ShardwrightError
 from shardwright.members.run_context import RunContext
 from shardwright.model.backup import BackupSet, CopyShard, SnapshotCheck
@@ -119,8 +121,21 @@ class _Backup(Job[BackupStep]):
             session.warn(f"{text} [backup-partial]")
         with suppress(OSError):  # it only improves hints
             note_place(session.environment, session.request.reports, self.place)
+        self._report_refusals()
         unloaded = ", checked without loading" if backup.checked is SnapshotCheck.ENGINE else ""
         session.notes.append(f"backed up {backup}{unloaded}: {self.place / backup.name}")
+
+    def _report_refusals(self) -> None:
+        """Only the known fault of some releases is no failure. After any other refusal, perhaps no server loads the set."""
+        for snapshot in self._backup.shards:
+            if snapshot.checked is not SnapshotCheck.REFUSED:
+                continue
+            error = refused(Path(snapshot.file), snapshot.refusal)
+            if not is_listpack_refusal(snapshot.refusal):
+                with self._naming_the_backup("unchecked, but kept in"):
+                    raise error
+            text = f"{error.message}. Its checksum is right, so the backup is kept, and replaces no checked one"
+            self.session.warn(f"{text} [snapshot-not-loaded]\n  hint: {error.hint}")
 
     @property
     def _transfers(self) -> list[Upload | Destination]:

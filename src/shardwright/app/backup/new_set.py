@@ -162,7 +162,7 @@ def _save_in(
             error.hint = "set TMPDIR to a directory with free space for the whole backup"
         raise
     session.steps.add(*(copying.steps[snapshot.shard] for snapshot in backup.shards))
-    if engine is not None and backup.checked is not SnapshotCheck.ENGINE:
+    if engine is not None and backup.checked in (SnapshotCheck.CHECKSUM, SnapshotCheck.TRANSFER):
         found = _not_loaded(backup, *engine)
         session.warn(f"{found.message} [{found.code}]\n  hint: {found.hint}")
     return writer.folder, backup
@@ -224,9 +224,10 @@ class _Copying:
         raise ApplyError("backup-slots-moved", text, hint=hint)
 
     def _resume(self, sources: Sources) -> None:
-        """Keep the shards that an interrupted run has copied from the same owners."""
+        """Keep the shards that an interrupted run has copied from the same owners, unless its engine has refused them."""
         for shard in sources.shards:
-            if snapshot := self.writer.noted(shard.name, _ownership(sources.shards)):
+            snapshot = self.writer.noted(shard.name, _ownership(sources.shards))
+            if snapshot is not None and snapshot.checked is not SnapshotCheck.REFUSED:
                 with reporting(self.context.progress, f"keep {shard.name} of {snapshot.made}") as keeping:
                     self._snapshots[shard.name], self.steps[shard.name] = snapshot, keeping.name
 

@@ -109,6 +109,7 @@ def drill_backup(environment: Environment, place: Place, request: Request, progr
                         context, extra_findings=(finding, *passed_over, *rebuild.findings, *_indexes(backup))
                     )
                     findings = tuple(one for one in result.report.findings if one.code not in _FOR_LASTING_SERVERS)
+                    findings += tuple(session.announcements.findings)  # those of the forecast
                     session.proof = with_report(result, replace(result.report, findings=findings))
 
             session = Session(made, HostsPlatform(), request, progress, wording=for_command_line)

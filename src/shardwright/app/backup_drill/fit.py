@@ -51,7 +51,7 @@ def forecast_rebuild(session: Session, source: SetReader) -> RebuildForecast:
     environment, snapshots, findings = session.environment, source.backup.shards, list[Finding]()
     targets = [_like_the_backup(target, source.backup) for target in planned_targets(environment, {})]
     rooms = planned_rooms(environment, {})
-    require_fit(source, snapshots, targets)
+    require_fit(session, source, snapshots, targets)
     why = obstacle(environment, source, targets[0].versions)
     why = why or memory_obstacle(environment, snapshots, rooms, session.request.allow)
     try:

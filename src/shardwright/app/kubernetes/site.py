@@ -64,6 +64,7 @@ from shardwright.platforms.kubernetes.control.storage.restores import (
     write_record,
 )
 from shardwright.platforms.kubernetes.control.storage.volumes import read_claims
+from shardwright.platforms.kubernetes.image_change import listpack_warnings
 from shardwright.platforms.kubernetes.manifests import tls_secret
 from shardwright.platforms.kubernetes.memory_change import lower_limit, refuse_outgrown
 from shardwright.platforms.kubernetes.nodes import NodeImage
@@ -185,6 +186,9 @@ class PodSite(AssignsVolumes, ExposesServers, Heals, OffersRoll):
             refuse_unnamed_hosts(spec, self.platform.needs, environment.in_secret)
         rollout = self.platform.plan().rollout
         refusals += rollout.refusals
+        self.session.announcements.give(
+            listpack_warnings(rollout.snapshot.servers, pods_of(rollout.blueprint.spec).image)
+        )
         if not any(rollout.snapshot.trusted_cas):
             with collected(refusals):
                 require_allowed(shared_ca_hazards(self.session), request.allow, "the deploy")

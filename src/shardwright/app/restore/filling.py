@@ -105,7 +105,8 @@ class _KeysOfRebuild(AllKeys):
         backup, transport = self.source.backup, self.context.transport
         shards = shards_to_fill(self.session, backup, transport, closed=True)
         targets = [read_target(transport, shard.primary) for shard in shards]
-        require_fit(self.source, backup.shards, targets)  # their version may not have been known before
+        # Their version may not have been known before.
+        require_fit(self.session, self.source, backup.shards, targets)
         require_indexes(self.session, self.source, targets)
         require_server_clocks(self.session, self.source, shards, transport)
         return shards

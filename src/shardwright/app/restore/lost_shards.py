@@ -136,6 +136,6 @@ def _require_possible(session: Session, source: SetReader) -> None:
     if snapshots := snapshots_for(source, shards):
         hosts = known_hosts(session.site)
         targets = planned_targets(session.environment, hosts)
-        require_fit(source, snapshots, targets)
+        require_fit(session, source, snapshots, targets)
         require_room(session, snapshots, shards, planned_rooms(session.environment, hosts))
         require_copyable(session, source, snapshots, targets)

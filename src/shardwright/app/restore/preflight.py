@@ -18,9 +18,11 @@ from shardwright.backups.control.set_reader import SetReader
 from shardwright.backups.control.snapshot_server import NO_MODULE, loaded_snapshot
 from shardwright.backups.control.snapshot_trial import copy_refusals, read_target, rule_hazards
 from shardwright.backups.restore_target import RestoreTarget, database_refusals, format_refusals, unfit
+from shardwright.engines.listpack_fault import Release, listpack_warning
 from shardwright.engines.snapshot_formats import format_in
+from shardwright.engines.version import Version
 from shardwright.errors import ApplyError, PlanError
-from shardwright.model.backup import ShardSnapshot
+from shardwright.model.backup import BackupSet, ShardSnapshot
 from shardwright.model.consent import missing_consent
 from shardwright.model.plan import Hazard
 from shardwright.model.progress import reporting
@@ -50,7 +52,7 @@ def require_running_fit(
     targets = running_targets(shards, transport)
     if flushes:
         targets = [replace(target, indexes=SearchIndexes()) for target in targets]
-    require_fit(source, snapshots, targets)
+    require_fit(session, source, snapshots, targets)
     refuse(module_refusals(source.backup, session.environment.spec.modules, targets))
     require_server_clocks(session, source, shards, transport)
     require_copyable(session, source, snapshots, targets)
@@ -62,10 +64,20 @@ def require_format(source: SetReader, snapshots: Sequence[ShardSnapshot], target
     refuse(chain.from_iterable(format_refusals(source.backup, number, targets) for number in formats))
 
 
-def require_fit(source: SetReader, snapshots: Sequence[ShardSnapshot], targets: Sequence[RestoreTarget]) -> None:
+def require_fit(
+    session: Session, source: SetReader, snapshots: Sequence[ShardSnapshot], targets: Sequence[RestoreTarget]
+) -> None:
     """Raise ``backup-does-not-fit`` if no way to restore can bring these snapshots to the servers."""
     require_format(source, snapshots, targets)
     refuse(database_refusals(snapshots, targets))
+    for target in targets:
+        warn_of_listpacks(session, source.backup, (target.product, target.versions))
+
+
+def warn_of_listpacks(session: Session, backup: BackupSet, reader: Release) -> None:
+    """Warn once if this release may misread some values of the backup."""
+    if warning := listpack_warning((backup.product, Version.parse(backup.version)), reader):
+        session.announcements.give([warning])
 
 
 def require_copyable(

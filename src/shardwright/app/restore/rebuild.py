@@ -175,7 +175,7 @@ class _Rebuild(Deploy):
         why = obstacle(wanted, source, targets[0].versions) if files else NO_FILES
         why = why or memory_obstacle(wanted, snapshots, rooms, session.request.allow)
         transfer = self._check_snapshots(None if why else files)
-        require_fit(source, snapshots, targets)
+        require_fit(session, source, snapshots, targets)
         seeds = seeds_of(wanted, session.request.primary)
         require_host_clocks(session, source, chain(*seeds.layouts({} if why else seeds.choose(snapshots))), hosts)
         if why:

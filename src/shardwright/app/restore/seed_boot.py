@@ -18,6 +18,7 @@ from shardwright.app.environment import Environment
 from shardwright.app.restore import keys as restore
 from shardwright.app.restore.clocks import require_server_clocks
 from shardwright.app.restore.earlier_rebuild import begun_record, new_record, read_record, write_record
+from shardwright.app.restore.preflight import warn_of_listpacks
 from shardwright.app.restore.seed_transfer import SeedTransfer, route
 from shardwright.app.restore.seeds import Seeds, Snapshots, seeds_of
 from shardwright.app.session import Session
@@ -107,7 +108,8 @@ class SeedBoot:
             return self._continue(marked) or f"{used[0]} is not a new server"
         if marked:
             seeds.empty(marked, files, context)
-        _, version = read_engine(context.transport, nodes[0])
+        product, version = read_engine(context.transport, nodes[0])
+        warn_of_listpacks(self.session, self.source.backup, (product, version))  # the plan may not have known it
         why = obstacle(self.session.environment, self.source, version) or self._lacks_memory()
         if why:
             files.unmark(marked)

@@ -23,6 +23,7 @@ from shardwright.backups.control.quota import Quota
 from shardwright.backups.control.set_writer import SetWriter
 from shardwright.backups.control.snapshot_check import checking
 from shardwright.backups.control.snapshot_request import may_save_snapshot, request_snapshot
+from shardwright.backups.control.snapshot_server import UnloadableSnapshot
 from shardwright.backups.control.snapshot_trial import read_engine
 from shardwright.errors import ApplyError, ShardwrightError
 from shardwright.members.replication.control.bandwidth import BandwidthLimit
@@ -85,14 +86,21 @@ class ShardCopier:
                 turn.close()
                 program, engine = self.engine()
                 snapshot = ReceivedSnapshot(plain, sender)
+                refusal = ""
                 if engine is None or snapshot.is_readable_by(engine):
                     with self.checks.using(), checking(program, plain, context.clock) as result:
-                        sha256, contents = self.writer.store(name, plain, context.clock), result()
-                    counts, per_slot, checked = (
-                        contents.counts,
-                        contents.slot_counts(shard.slots),
-                        SnapshotCheck.ENGINE,
-                    )
+                        sha256 = self.writer.store(name, plain, context.clock)
+                        try:
+                            contents = result()
+                        except UnloadableSnapshot as error:
+                            # If it is what its server wrote, another release may read it.
+                            if snapshot.check_without_engine(context.clock) is not SnapshotCheck.CHECKSUM:
+                                raise
+                            counts, per_slot = self._estimate(step, before), ""
+                            checked, refusal = SnapshotCheck.REFUSED, error.reason
+                        else:
+                            counts, per_slot = contents.counts, contents.slot_counts(shard.slots)
+                            checked = SnapshotCheck.ENGINE
                 else:
                     counts, per_slot = self._estimate(step, before), ""
                     with self.checks.using():
@@ -102,7 +110,7 @@ class ShardCopier:
                 length = file.stat().st_size
                 progress.result = f"{count(counts.keys, 'key')}, {size(length)}"
         described = (step.shard, shard.slots, str(step.node), file.name, length, sha256, counts)
-        return ShardSnapshot(*described, made, shard.epoch, step.memory, step.databases, per_slot, checked)
+        return ShardSnapshot(*described, made, shard.epoch, step.memory, step.databases, per_slot, checked, refusal)
 
     @contextmanager
     def _reporting(self, phase: str) -> Iterator[PhaseProgress]:

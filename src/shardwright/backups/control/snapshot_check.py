@@ -76,7 +76,7 @@ def _contents(process: ChildProcess, file: Path) -> SnapshotContents:
         raise refused(file, f"the check did not finish within {error.timeout:.0f} s") from error
     counts = [re.search(_COUNT.format(noun), output) for noun in ("keys read", "expires", "functions")]
     if status or not all(counts[:2]):  # Redis 7.0 counts no functions
-        lines = [line for line in output.splitlines() if "AUX FIELD" not in line]
+        lines = [line for line in output.splitlines() if "AUX FIELD" not in line and not line.startswith("[info]")]
         raise refused(file, " / ".join(lines[-8:]) or f"nothing, with exit status {status}")
     lasting = Counter[int]()
     for slot, keys, expiring in _SLOT_INFO.findall(output):

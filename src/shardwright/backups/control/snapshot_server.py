@@ -17,6 +17,7 @@ from shardwright.adapters.clock import RealClock
 from shardwright.adapters.resp import RespTransport
 from shardwright.adapters.socket_directory import open_socket, socket_directory
 from shardwright.backups.control.local_server import LocalServer, local_server
+from shardwright.engines.listpack_fault import loading_hint
 from shardwright.errors import ApplyError
 from shardwright.model.endpoint import Endpoint
 from shardwright.model.seat import Seat
@@ -172,4 +173,4 @@ def refused(file: Path, said: str) -> UnloadableSnapshot:
         "for Redis 7.4 or newer, or a Valkey newer than the bundled one, name its server here: --data server=FILE  "
         "See  shardwright explain snapshot-refused"
     )
-    return UnloadableSnapshot("snapshot-refused", text, hint=hint, reason=said)
+    return UnloadableSnapshot("snapshot-refused", text, hint=loading_hint(said, hint, is_local=True), reason=said)

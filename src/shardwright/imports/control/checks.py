@@ -18,6 +18,7 @@ from shardwright.backups.control.snapshot_trial import read_engine
 from shardwright.backups.restore_hazards import room_hazards
 from shardwright.backups.restore_target import RestoreTarget
 from shardwright.engines.known_modules import KNOWN, OLD_INDEX
+from shardwright.engines.listpack_fault import listpack_warning
 from shardwright.engines.product import is_known_series
 from shardwright.engines.snapshot_formats import format_of, has_field_ttls
 from shardwright.engines.version import Version
@@ -137,6 +138,8 @@ class Checks:
         weighs = sum(self._needs) + memory > self._least_room() or memory > largest_value(self._target) // 2
         weighs = weighs or unknown is not None
         converts = not takes_dumps(source, self._target)
+        if origin is not None and not converts:
+            self._check_listpacks(origin)
         finds_ttls = not has_field_ttls(self._engine.product, _version(self._engine)) and any(
             _EXPIRING_FIELDS.search(line) for line in info.values()
         )
@@ -218,6 +221,13 @@ class Checks:
         yield from self._hazards
         if any(self._needs):
             yield from room_hazards([*map(int, self._needs)], target.shards, self._rooms, adds=True)
+
+    def _check_listpacks(self, origin: Origin) -> None:
+        """DUMP hands a listpack on as its writer has encoded it."""
+        for server in self._target.servers.values():
+            warning = listpack_warning(origin, (server.product, server.versions))
+            if warning is not None and warning.text not in self.warnings:
+                self.warnings.append(warning.text)
 
     def _least_room(self) -> float:
         """The bytes that fit, however the keys are spread."""

@@ -15,6 +15,7 @@ from shardwright.adapters.resp import RespTransport
 from shardwright.adapters.socket_directory import open_socket, socket_directory
 from shardwright.backups.control.local_server import local_server
 from shardwright.backups.control.snapshot_server import MOST_BYTES, SEAT
+from shardwright.engines.listpack_fault import loading_hint
 from shardwright.errors import ApplyError, PlanError, ShardwrightError
 from shardwright.imports.control.replication_link import ReplicationLink
 from shardwright.imports.control.source import Source
@@ -125,7 +126,8 @@ class Relay:
     def failed(self, text: str) -> ShardwrightError:
         """Return the error for a relay that does not work."""
         hint = "this machine needs memory for all data of the source, and the source's engine and modules"
-        return ApplyError("relay-failed", f"{text}{self._last_words()}", hint=hint)
+        words = self._last_words()
+        return ApplyError("relay-failed", f"{text}{words}", hint=loading_hint(words, hint, is_local=True))
 
     def _last_words(self) -> str:
         said = self._server.last_words()

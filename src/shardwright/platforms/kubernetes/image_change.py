@@ -13,17 +13,19 @@ from collections.abc import Collection, Iterable
 from dataclasses import replace
 
 from shardwright.engines import Version, VersionRange, blocked, engine_of, tables_in
+from shardwright.engines.listpack_fault import Release, listpack_warning
 from shardwright.engines.settings import setting_faults
 from shardwright.engines.upgrade_paths import product_switch
 from shardwright.errors import PlanError
 from shardwright.model.consent import require_allowed
+from shardwright.model.report import Finding
 from shardwright.platforms.kubernetes.pod_names import pods_of
 from shardwright.platforms.kubernetes.pods import PodState
 from shardwright.server.config_lines import values_of
 from shardwright.server.rejected_lines import rejected_lines
 from shardwright.spec.model import ClusterSpec
 
-_NAMED = re.compile(r"(?:^|/)(redis|valkey):v?((?:[6-9]|[1-9]\d)\.\d+)\b")
+_NAMED = re.compile(r"(?:^|/)(redis|valkey):v?((?:[6-9]|[1-9]\d)\.\d+)(\.\d+)?\b")
 
 
 def version_of_image(image: str) -> Version | None:
@@ -67,6 +69,21 @@ def refuse_image_change(pods: Collection[PodState], image: str, allowed: Collect
             raise PlanError(reason.code, text, hint=reason.way)
     for old in filter(None, map(_NAMED.search, sorted(running or {pod.image for pod in pods}))):
         require_allowed(product_switch(f"the image {old.string}", old[1], new[1]), allowed, "the change")
+
+
+def listpack_warnings(pods: Iterable[PodState], image: str) -> list[Finding]:
+    """A warning for each image of the pods whose data `image` may misread. A node may have any release of a series' tag."""
+    new, warnings = _NAMED.search(image), []
+    for old in map(_NAMED.search, sorted({pod.image for pod in pods})):
+        if old is None or new is None or blocked(old[1], Version.parse(old[2]), new[1], Version.parse(new[2])):
+            continue
+        if warning := listpack_warning(_release(old), _release(new)):
+            warnings.append(warning)
+    return warnings
+
+
+def _release(named: re.Match[str]) -> Release:
+    return named[1], VersionRange.parse(named[2] + (named[3] or ""))
 
 
 def with_new_settings(spec: ClusterSpec, before: str, pods: Collection[PodState]) -> ClusterSpec:

@@ -7,6 +7,7 @@ from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass, replace
 from typing import Any
 
+from shardwright.engines.listpack_fault import loading_hint
 from shardwright.model.option_words import DEPLOY_LINE
 from shardwright.model.process import SERVER
 from shardwright.platforms.kubernetes.pod_names import SENTINEL, is_serverless
@@ -294,7 +295,8 @@ def remedy(reason: str, words: str, namespace: str, pod: str) -> str:
     if reason == "FailedCreate" and (hint := quota_remedy(words, namespace, resources)):
         return hint
     hints = HOPELESS | SLOW | (_WITHOUT_SERVER if is_serverless(pod) else {})
-    return hints.get(reason, "kubectl describe pod {pod}").replace("{pod}", f"-n {namespace} {pod}")
+    hint = hints.get(reason, "kubectl describe pod {pod}").replace("{pod}", f"-n {namespace} {pod}")
+    return loading_hint(words, hint, is_local=False)
 
 
 def quota_remedy(words: str, namespace: str, resources: str) -> str:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 
+from shardwright.engines.listpack_fault import loading_hint
 from shardwright.errors import ApplyError
 from shardwright.members.replication.control.save_files import TIMEOUT, WaitContext
 from shardwright.members.replication.control.stopped_servers import with_last_words
@@ -98,13 +99,14 @@ def restart_error(
         return error
     tried = phase.until is Until.TESTED
     away = {step.node: None for step in phase.steps if step.node in unmet and (tried or isinstance(step, Restart))}
-    said = {seat: printable(words, 400) for seat in away if (words := supervisor.last_words(seat))}
+    said = {seat: words for seat in away if (words := supervisor.last_words(seat))}
     if not said:
         return with_last_words(error, unmet, transport, supervisor)
-    lines = "\n".join(f"- {seat}: {words}" for seat, words in said.items())
+    lines = "\n".join(f"- {seat}: {printable(words, 400)}" for seat, words in said.items())
     what = "failed with the new settings" if tried else "[start-failed] did not come back after the restart"
+    hint = "fix what the server reports, or undo the change in cluster.yml; then deploy again"
     return ApplyError(
         error.code,
         f"{error.message}\n{what}, with the last line of the server's log:\n{lines}",
-        hint="fix what the server reports, or undo the change in cluster.yml; then deploy again",
+        hint=loading_hint(" ".join(said.values()), hint, is_local=False),
     )

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
+from shardwright.engines.listpack_fault import loading_hint
 from shardwright.errors import ApplyError
 from shardwright.model.seat import Seat
 from shardwright.model.wire import Silence
@@ -44,7 +45,7 @@ def with_last_words(
     if not lines:
         return error
     message = f"{error.message}\nthese servers have stopped, with the last line of their logs:{lines}"
-    return ApplyError(error.code, message, hint=error.hint)
+    return ApplyError(error.code, message, hint=loading_hint(" ".join(last_lines.values()), error.hint, is_local=False))
 
 
 def _stopped(seats: Iterable[Seat], transport: Transport) -> list[Seat]:

@@ -38,16 +38,22 @@ delete_set() { # SET: only the files of a backup, the manifest first. Other file
     { rmdir "$1" 2>/dev/null || true; }
 }
 
-delete_old_sets() { # those that are older than the SW_KEEP newest whole ones
-  left=$((SW_KEEP - 1))
+is_refused() { # SET: an engine could not read one of its snapshots
+  grep -qs '"checked": "refused"' "$1/manifest.json"
+}
+
+delete_old_sets() { # those that are older than the SW_KEEP newest whole ones. A refused set replaces only others of its kind.
+  left=$((SW_KEEP - 1)) checked_left=$((SW_KEEP - 1))
   printf '%s\n' "$SW_CLUSTER"-????????T??????Z-???? | sort -r | while read -r old; do
     if [ "$old" = "$SW_NAME" ] || [ -L "$old" ] || [ ! -d "$old" ]; then continue; fi
     if [ ! -f "$old/manifest.json" ] || ! grep -Eqs "\"digest\": \"($SW_OWNERS)\"" "$old/manifest.json"; then continue; fi
-    if [ "$left" -le 0 ]; then
+    if is_refused "$old"; then room=$left; elif is_refused "$SW_NAME"; then room=1; else room=$checked_left; fi
+    if [ "$room" -le 0 ]; then
       case /$SW_SPARED/ in */"$old"/*) continue ;; esac
       delete_set "$old" || fail "the copy is in place, but the older $old can't be deleted"
     elif is_whole "$old"; then
       left=$((left - 1))
+      is_refused "$old" || checked_left=$((checked_left - 1))
     fi
   done
 }

@@ -27,6 +27,11 @@ damaged() { # <data directory>; a log on stdin: refuses where the server's last 
     refuse module-in-use "the server can't read its data in $1 without a module: $found; nothing of it was changed" \
       "list that module under modules in cluster.yml, and deploy again"
     ;;
+  *'istpack integrity check failed'*)
+    refuse data-damaged "the server can't read its data in $1: $found; nothing of it was changed" \
+      "if the engine has changed, the data may be intact: some releases can't exchange a value of exactly 16,378 bytes. \
+Go back to the release that wrote it, or use one with the fix: shardwright explain version-faulty"
+    ;;
   esac
   [ -z "$found" ] || refuse data-damaged "the server can't read its data in $1: $found; nothing of it was changed" \
     "if another member has the data, bring its host up and deploy again: it moves these files aside; else keep a copy of them, \

@@ -5,9 +5,11 @@ It is allowed if `engines.upgrade_paths` has a way to it, because data, ports an
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterator
 
 from shardwright.engines import Blocked, Version, VersionRange, blocked, identify_binary
+from shardwright.engines.listpack_fault import listpack_warning
 from shardwright.engines.releases import PRODUCTS
 from shardwright.engines.upgrade_paths import product_switch
 from shardwright.errors import ObservationError, PlanError, ShardwrightError, SpecError, about
@@ -18,6 +20,8 @@ from shardwright.platforms.hosts.state.deployed_guard import has_current_guard
 from shardwright.platforms.hosts.state.model import HostState, ProcessState
 from shardwright.platforms.hosts.state.offers import coming_version
 from shardwright.platforms.hosts.takeover.old_servers import serving_process
+
+_WHOLE_VERSION = re.compile(r"\d+\.\d+\.\d+")
 
 
 def engine_paths(who: str, blueprint: Blueprint, state: HostState) -> Iterator[ShardwrightError]:
@@ -65,6 +69,23 @@ def product_switches(blueprint: Blueprint, state: HostState) -> Iterator[Hazard]
             yield from product_switch(instance.name, _running_engine(process)[0], blueprint.engine.product)
         elif data.mark and not has_current_guard(blueprint, state):
             yield from product_switch(instance.name, data.writer[0], blueprint.engine.product)
+
+
+def listpack_warnings(blueprint: Blueprint, state: HostState) -> Iterator[tuple[str, str]]:
+    """The code and text of a warning for each release on the host whose data the coming one may misread."""
+    writers: dict[tuple[str, Version], None] = {}
+    for instance in blueprint.servers:
+        # For a stopped server, its snapshot tells.
+        if (process := serving_process(instance, blueprint, state)) is not None:
+            product, version = _running_engine(process)
+        else:
+            product, text = state.data_of(instance.name).writer
+            version = Version.parse(text) if _WHOLE_VERSION.fullmatch(text) else None
+        if version is not None:
+            writers[product, version] = None
+    for writer in writers:
+        if warning := listpack_warning(writer, (blueprint.engine.product, _coming(blueprint, state))):
+            yield warning.code, f"{warning.message}; {warning.hint}"
 
 
 def _running_engine(process: ProcessState) -> tuple[str, Version | None]:

@@ -11,6 +11,7 @@ from shardwright.model.option_words import ENVIRONMENT
 from shardwright.platforms.hosts.blueprint.model import Blueprint, Instance
 from shardwright.platforms.hosts.firewall.wanted import exposes_bus
 from shardwright.platforms.hosts.state.confined_clients import socket_warnings
+from shardwright.platforms.hosts.state.engine_change import listpack_warnings
 from shardwright.platforms.hosts.state.host_questions import disk_place
 from shardwright.platforms.hosts.state.listeners import taken_address_warnings
 from shardwright.platforms.hosts.state.model import DiskState, HostState
@@ -63,6 +64,7 @@ def host_warnings(spec: ClusterSpec, blueprint: Blueprint, state: HostState) -> 
     found += _memory(spec, blueprint, state)
     found += _smaller_share(spec, blueprint.host)
     found += system_program_warnings(blueprint, state)
+    found += listpack_warnings(blueprint, state)
     found += unrotated_logs(blueprint, state)
     found += socket_warnings(state)
     found += unloaded_modules(blueprint, state)

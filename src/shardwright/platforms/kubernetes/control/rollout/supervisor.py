@@ -208,9 +208,11 @@ class PodSupervisor:
         """See `ports.Supervisor.last_words`. Gives the last lines of the log."""
         pod, _, container = node.name.partition("/")
         try:
-            query = {"container": container or SERVER, "tailLines": "5", "limitBytes": "1000"}
+            query = {"container": container or SERVER, "tailLines": "15", "limitBytes": "4000"}
             lines = self.api.lines(self.api.path("Pod", pod, "log"), query, endless=False)
-            return b"\n".join(lines).decode("utf-8", "replace")
+            # A server that can't load a snapshot prints a report of it after the reason.
+            kept = [line for line in lines if not line.startswith((b"[info]", b"[additional info]"))]
+            return b"\n".join(kept[-5:]).decode("utf-8", "replace")
         except Status, OSError, ShardwrightError:  # there is no log yet, or we lack the right to read it
             return ""
 
