@@ -192,7 +192,9 @@ class Process:
 
     def do_info(self, _client: Connection, *sections: str) -> object:
         fields: dict[str, object] = {}
-        for section in sections or ("server", "memory", "persistence", "stats", "replication", "keyspace", "sentinel"):
+        if not sections or "default" in sections:
+            sections += ("server", "memory", "persistence", "stats", "replication", "keyspace", "sentinel")
+        for section in sections:
             fields |= getattr(self, f"info_{section}", dict)()
         return "".join([f"{name}:{value}\r\n" for name, value in fields.items()])
 
