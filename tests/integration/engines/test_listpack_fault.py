@@ -11,6 +11,7 @@ import redis
 from tests.kit.backups.commands import PASSWORD, Site, backed_up, engine, run
 from tests.kit.engines.releases import release_or_skip, version
 from tests.kit.hints.advice import DEPLOY, HERE, advised
+from tests.kit.imports.importing import old_server
 from tests.kit.loopback.clusters import lab
 from tests.kit.loopback.servers import bundled_binary
 from tests.kit.projects.quick_project import project_in
@@ -129,6 +130,30 @@ def test_data_that_goes_to_a_faulty_release_gets_a_warning(site: Site, own_serve
 
 
 @pytest.mark.long
+def test_a_live_import_names_the_fault_and_works_with_the_writer(site: Site, own_server: str, tmp_path: Path) -> None:
+    with old_server(tmp_path / "old", Path(own_server)) as old:
+        old.rpush(JOBS, VALUE)
+        site.clients().flushall()
+        url = f"redis://127.0.0.1:{old.get_connection_kwargs()['port']}"
+        words = (
+            "import",
+            str(site.directory),
+            "--from",
+            url,
+            "--cut-over",
+            "--allow",
+            "fences-source",
+            "--reports",
+            str(tmp_path / "reports"),
+        )
+        refused = run(*words)
+        assert NAMED in refused.stderr, refused.output
+        done = run(*words, "--server", own_server)
+        assert done.exit_code == 0, done.output
+    assert site.clients().lrange(JOBS, 0, -1) == [VALUE]
+
+
+@pytest.mark.long
 def test_a_snapshot_that_is_refused_for_another_reason_is_kept_but_fails_the_run(
     site: Site, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -155,6 +180,9 @@ def test_a_switch_to_the_bundled_engine_warns_first_and_has_a_way_back(own_serve
         server.rpush(JOBS, VALUE)
         server.bgrewriteaof()  # as commands, any release reads the value
         wait_for(lambda: server.info()["aof_rewrites"] and not server.info()["aof_rewrite_in_progress"], "the rewrite")
+
+        me.file.write_text(with_redis.replace(own_server, str(release_or_skip("redis", "8.8"))))
+        assert "use redis 8.8.6 or newer [version-faulty]" in " ".join(me.says(f"shardwright plan {HERE}").split())
 
         me.file.write_text(f"{spec}engine: bundled\n")
         assert "use valkey 9.1.5 or newer [version-faulty]" in " ".join(me.says(f"shardwright plan {HERE}").split())
