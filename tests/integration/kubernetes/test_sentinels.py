@@ -20,7 +20,7 @@ from redis.sentinel import Sentinel
 from tests.kit.kubernetes import KubernetesCluster
 from tests.kit.monitoring.logs import following
 from tests.kit.monitoring.metrics import labels, scrape
-from tests.kit.pods.deployment import Pods, import_engine, pods_of
+from tests.kit.pods.deployment import Pods, import_engine, pods_of, read_until
 from tests.kit.pods.sentinel_pods import MODE, SIDECARS, SentinelPods, import_programs, import_redis_7, no_write_lost
 from tests.kit.projects.certificates import openssl, served_certificate
 from tests.kit.projects.environments import CANARY, ROOT, logs_in
@@ -270,6 +270,30 @@ def test_a_wrong_sidecar_restarts_no_pod_and_a_setting_is_rolled_out(ha: Sentine
         ha.deploy()
     assert not old & ha.pods.uids()
     assert {ha.at(name).config_get("databases")["databases"] for name in ha.names} == {"8"}
+
+
+@pytest.mark.long
+def test_an_undone_growth_that_found_no_nodes_restarts_nothing(ha: SentinelPods) -> None:
+    pods = ha.pods
+    members = pods.uids()
+    pods.write(*ALL, lines("replicas: 4"))
+    with pods.start("deploy", "--verbose") as run:
+        try:
+            read_until(run, "FailedScheduling")
+        finally:
+            run.kill()
+    pods.kubectl("delete", "leases", "--all")  # instead of waiting until the lock is free
+
+    pods.write(*ALL)
+    code, preview = pods.run("plan", "--full")
+    assert code == 0, preview
+    assert "restart cache-server" not in preview
+    ha.deploy()
+    assert pods.uids() == members
+    assert ha.names == ["cache-server-0", "cache-server-1", "cache-server-2"]
+    assert "nothing was changed" in ha.deploy()
+    with ha.at("cache") as through_haproxy:
+        assert through_haproxy.set("after-the-undo", "1")
 
 
 @pytest.mark.long

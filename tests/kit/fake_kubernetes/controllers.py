@@ -6,6 +6,7 @@ import hashlib
 import json
 import re
 from base64 import b64decode
+from collections import Counter
 from collections.abc import Sequence
 from dataclasses import dataclass, field
 from datetime import datetime
@@ -61,6 +62,7 @@ class FakeKubernetes:
     Attributes:
         crashing: the pods whose servers end at each start.
         crashing_sidecars: the pods whose sidecars do that.
+        sidecar_starts: how often the sidecars of each pod have started again.
         only_limit: the only limit on memory that a new pod may have, as under a LimitRange; empty for any.
         policy_delay: the seconds after which the network enforces a new NetworkPolicy; infinite for never.
         are_pods_cut_off: whether something else than a NetworkPolicy drops all packets between pods.
@@ -74,6 +76,7 @@ class FakeKubernetes:
         self.api = FakeApi(self.clock)
         self.crashing: set[str] = set()
         self.crashing_sidecars: set[str] = set()
+        self.sidecar_starts: Counter[str] = Counter()
         self.only_limit = ""
         self.policy_delay = 0.0
         self.are_pods_cut_off = False
@@ -81,9 +84,7 @@ class FakeKubernetes:
         self.sandboxes: dict[str, Sandbox] = {}
         self._volumes: dict[str, str] = {}
         for name in ("n1", "n2", "n3", "n4", "n5"):
-            self.api.put(
-                "Node", {"metadata": {"name": name, "labels": {HOST: name}}, "status": self._condition("True")}
-            )
+            self.add_node(name)
         self.api.put("StorageClass", {"metadata": _KEPT_CLASS, "reclaimPolicy": "Retain"})
         self.clock.every(TICK, self.tick)
 
@@ -99,6 +100,9 @@ class FakeKubernetes:
 
     def server(self, pod: str):
         return self.servers.processes_of(pod)["server"]
+
+    def add_node(self, name: str) -> None:
+        self.api.put("Node", {"metadata": {"name": name, "labels": {HOST: name}}, "status": self._condition("True")})
 
     def lose_node(self, node: str, *, fenced: bool) -> None:
         """Turn a node off. With `fenced`, somebody says so."""
@@ -315,6 +319,7 @@ class FakeKubernetes:
             else:
                 end = {}
             own = {"name": container["name"], "imageID": "pulled", "state": {"running": {}}}
+            own["containerID"] = f"{pod['metadata']['uid']}-{container['name']}-{self.sidecar_starts[name]}"
             if end:
                 own |= {"state": {"waiting": {"reason": "CrashLoopBackOff"}}, "lastState": {"terminated": end}}
                 status["conditions"] = [{"type": "Ready", "status": "False"}]

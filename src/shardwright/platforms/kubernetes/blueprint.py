@@ -24,6 +24,7 @@ from shardwright.platforms.kubernetes.storage_class import VolumeClasses, volume
 from shardwright.platforms.kubernetes.volumes import (
     adopting_pods,
     changed_claims,
+    may_have_run,
     noted_appendonly,
     used_claims,
     with_volume_consent,
@@ -46,6 +47,7 @@ class Blueprint:
         certificates: those of the pods; None without TLS.
         policies: what follows from the NetworkPolicies of others.
         members: the number of pods for each shard, with the surplus ones that may have data.
+        unstarted: the surplus pods that have never run. They go first: a restart would free a node for them.
         appendonly: its present value, if the servers have to be switched; else empty.
         leaves_volume: see `manifests`.
         classes: the StorageClasses of its claims.
@@ -63,6 +65,7 @@ class Blueprint:
     certificates: Certificates | None
     policies: NamespacePolicies
     members: Mapping[str, int]
+    unstarted: Sequence[str]
     appendonly: str
     leaves_volume: bool
     classes: VolumeClasses
@@ -110,6 +113,7 @@ def blueprint_of(
         appendonly = noted_appendonly(snapshot.claims)
     if all(process.name != SENTINEL for process in processes):
         members.pop(SENTINEL, None)  # that pod can't be rendered, and the plan refuses the other mode
+    existing, members = pod_names(spec.name, members), _without_unstarted(spec, members, snapshot)
     is_removed = all(pod.leaving for pod in snapshot.pods.values())  # then nothing else has the data of surplus pods
     awaited = pod_names(spec.name, members if is_removed else wanted_members(spec))
     # StatefulSets of 0.4.0 and earlier keep their directory until a patch sets it: an upgrade alone restarts no server.
@@ -120,6 +124,7 @@ def blueprint_of(
         certificates,
         fitted_policies(spec, snapshot.policies),
         members,
+        sorted({*existing}.difference(pod_names(spec.name, members))),
         "" if appendonly == appendonly_of(public_configuration(spec, processes)) else appendonly,
         leaves_volume=not directories or "/" in directories,
         classes=volume_classes(spec, snapshot.sets.values(), snapshot.claims),
@@ -155,6 +160,19 @@ def _members(spec: ClusterSpec, snapshot: Snapshot) -> dict[str, int]:
         if shard not in with_sets:  # the cluster was removed, or a run ended while it replaced the StatefulSet
             members[shard] = max(ordinal + 1, members.get(shard, 0))
     return members
+
+
+def _without_unstarted(spec: ClusterSpec, members: Mapping[str, int], snapshot: Snapshot) -> dict[str, int]:
+    """A StatefulSet can only lose its last pods."""
+    wanted, left = wanted_members(spec), dict(members)
+    if SENTINEL in members:  # the plan refuses any other number of servers
+        return left
+    for shard in members:
+        while left[shard] > wanted.get(shard, 0):
+            if may_have_run(f"{set_name(spec.name, shard)}-{left[shard] - 1}", snapshot):
+                break
+            left[shard] -= 1
+    return left
 
 
 def _with_newer_guard(objects: tuple[Manifest, ...], deployed: str) -> tuple[tuple[Manifest, ...], NewerGuard | None]:

@@ -13,7 +13,7 @@ from shardwright.platforms.kubernetes.blueprint import Blueprint
 from shardwright.platforms.kubernetes.containers import sidecar_secret
 from shardwright.platforms.kubernetes.manifests import tls_secret
 from shardwright.platforms.kubernetes.object_changes import ObjectChange
-from shardwright.platforms.kubernetes.pod_names import pod_names, set_of
+from shardwright.platforms.kubernetes.pod_names import declared_names, set_of
 from shardwright.platforms.kubernetes.pods import PodState
 from shardwright.platforms.kubernetes.snapshot import Snapshot
 from shardwright.platforms.kubernetes.template_changes import missing_labels, needs_restart
@@ -55,7 +55,11 @@ def coming_restarts(blueprint: Blueprint, snapshot: Snapshot) -> Restarts:
     """The restarts once the first objects of the blueprint are written."""
     pods, templates = snapshot.pods.values(), snapshot.templates
     new_files = [*_read_at_start(blueprint, snapshot)]
-    for_files = {pod.name: next((why for why in new_files if concerns(why, pod)), None) for pod in pods}
+    for_files: dict[str, Reason | NewService | None] = {}
+    for pod in pods:
+        is_undone = pod.name in snapshot.with_scripts
+        causes = [why for why in new_files if concerns(why, pod) and not (is_undone and why is Reason.NEW_SCRIPTS)]
+        for_files[pod.name] = causes[0] if causes else None
     reasons: dict[str, Reason | NewService | None] = {name: why for name, why in for_files.items() if why}
     reasons |= {name: for_files[name] for name in missing_labels(pods, snapshot.revisions, templates)}
     for manifest in blueprint.first:
@@ -78,7 +82,7 @@ def restart_reason(pod: PodState, revisions: Mapping[str, str], coming: Restarts
 
 def _read_at_start(blueprint: Blueprint, snapshot: Snapshot) -> Iterator[Reason | NewService]:
     """The reasons that `stale_containers` will find."""
-    spec, members = blueprint.spec, pod_names(blueprint.spec.name, blueprint.members)
+    spec, members = blueprint.spec, declared_names(blueprint.spec)
     for change in snapshot.changes(blueprint.first):
         kind, name = change.manifest.kind, change.manifest.name
         new_data = kind == "Secret" and (not change.fields or _changes(change, "data"))

@@ -143,6 +143,7 @@ class Rollout:
                 one for one in blueprint.first if one.kind in ("StatefulSet", "Service") and str(one) not in final
             ]
             lines += [deletion(one.kind, one.name, " when it holds no data") for one in surplus]
+            lines += [deletion("Service", name) for name in blueprint.unstarted]
             lines += self._unplanned_restarts()
             late = [name for name in self.new if set_of(name) in {one.manifest.name for one in self.before_restarts}]
             lines += [restart(name, "it gets the lower limit on memory once its data fits") for name in late]
@@ -189,7 +190,7 @@ def plan_rollout(
     new = [name for name in living if name not in pods and name not in with_data]
     surplus = sorted({*with_data}.intersection(pod_names(spec.name, blueprint.members)).difference(declared))
     lost = {member.name for member in snapshot.lost}
-    expected = {*pods, *declared, *surplus, *lost}.difference(new, skipped)
+    expected = {*pods, *declared, *surplus, *lost}.difference(new, skipped, blueprint.unstarted)
     ready = {name for name, pod in pods.items() if pod.ready and not pod.leaving} - lost
     changes = snapshot.changes(blueprint.first)
     restarts = coming_restarts(blueprint, snapshot)

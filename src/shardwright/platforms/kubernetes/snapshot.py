@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 
 from shardwright.engines import Version
@@ -29,6 +29,7 @@ class Snapshot:
         secret_files: those of the servers' Secret, by name; only read if there are proxies.
         dry_runs: what an apply of each manifest of the blueprint would do.
         templates: the pod templates that Kubernetes remembers, by revision.
+        with_scripts: the pods whose sidecars run the wanted scripts, although their Secret has others.
         lost: the members on nodes that are lost or drained.
         surplus_services: the outer Services that `cluster.yml` no longer has.
         classes: the StorageClasses; None without the right to list them.
@@ -53,6 +54,7 @@ class Snapshot:
     secret_files: Mapping[str, str] = field(default_factory=dict, repr=False)
     dry_runs: Mapping[Manifest, DryRun] = field(default_factory=dict, repr=False)
     templates: Mapping[str, Object] = field(default_factory=dict)
+    with_scripts: Collection[str] = ()
     lost: Sequence[LostMember] = ()
     surplus_services: Sequence[str] = ()
     classes: Sequence[Object] | None = ()

@@ -11,6 +11,7 @@ from __future__ import annotations
 import re
 from collections.abc import Collection, Iterable, Iterator, Mapping
 from dataclasses import replace
+from datetime import datetime, timedelta
 
 from shardwright.errors import EditError, PlanError, choices
 from shardwright.model.consent import missing_consent, require_allowed
@@ -114,6 +115,20 @@ def refuse_released_volumes(spec: ClusterSpec, snapshot: Snapshot, allowed: Coll
 def used_pods(cluster: str, snapshot: Snapshot) -> set[str]:
     """The pods that exist, or may have data."""
     return {*snapshot.pods, *pods_with_data(cluster, snapshot.claims)}
+
+
+def may_have_run(name: str, snapshot: Snapshot) -> bool:
+    """Whether this pod has a node, or a volume that may have data."""
+    pod, claim = snapshot.pods.get(name), snapshot.claims.get(f"data-{name}")
+    if pod is not None and pod.node:
+        return True
+    if claim is None or not claim["spec"].get("volumeName"):
+        return False
+    if pod is None or not has_new_volume(claim):
+        return True
+    # Some classes make the volume before the pod has a node. No other pod has used a claim that was made with this one.
+    delay = datetime.fromisoformat(pod.created) - datetime.fromisoformat(claim["metadata"]["creationTimestamp"])
+    return delay > timedelta(seconds=1)
 
 
 def has_new_volume(claim: Object) -> bool:

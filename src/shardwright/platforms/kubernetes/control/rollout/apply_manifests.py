@@ -13,9 +13,10 @@ from typing import Any
 
 from shardwright.errors import EditError, PlanError, ShardwrightError
 from shardwright.model.hazard_kind import HazardKind
+from shardwright.platforms.kubernetes.containers import sidecar_secret
 from shardwright.platforms.kubernetes.control.client.api import MANAGER, Api, Object, Status
 from shardwright.platforms.kubernetes.control.own_objects import protect_objects
-from shardwright.platforms.kubernetes.control.pods.stale_containers import same_data_note
+from shardwright.platforms.kubernetes.control.pods.stale_containers import note_scripts, same_data_note
 from shardwright.platforms.kubernetes.control.storage.volumes import release_set
 from shardwright.platforms.kubernetes.differences import differences
 from shardwright.platforms.kubernetes.former_mounts import with_mount_options_of
@@ -85,6 +86,8 @@ def _write(api: Api, change: ObjectChange, *, force: bool) -> None:
             labels[MARK] = manifest.cluster
     else:  # an apply also for labels: no later one could change or remove those that a patch has set
         before = api.get(manifest.kind, manifest.name) if manifest.kind == "Secret" else None
+        if before is not None and manifest.name == sidecar_secret(manifest.cluster):
+            note_scripts(api, manifest.cluster, before)
         found = _apply(api, manifest, dry=False, force=force)
         if before is not None and found.get("data", {}).items() <= before.get("data", {}).items():
             annotations = same_data_note(before, found)  # no pod has anything new to read

@@ -16,6 +16,7 @@ from shardwright.model.start_state import StartState
 from shardwright.model.takeover import OldFiles
 from shardwright.model.wording import listed
 from shardwright.platforms.kubernetes.coming_restarts import Reason, Restarts, restart_reason
+from shardwright.platforms.kubernetes.containers import other_files
 from shardwright.platforms.kubernetes.control.client.api import Api, Status
 from shardwright.platforms.kubernetes.control.client.port_forward import PodStreams
 from shardwright.platforms.kubernetes.control.failures.down_pods import (
@@ -84,7 +85,8 @@ class PodSupervisor:
         found = {}
         pods = read_pods(self.api, self.spec.name).values()
         own, had_new_pod = [one.name for one in self.processes], left_to_kubelet(self.api, self.spec.name, pods)
-        stale = stale_containers(self.api, self.spec, self.processes[0].needs, own, pods, had_new_pod)
+        scripts = other_files(self.spec, pods_of(self.spec), self.processes, sidecars=True)  # a preview writes none
+        stale = stale_containers(self.api, self.spec, self.processes[0].needs, own, pods, had_new_pod, scripts)
         losses = claim_losses(read_claims(self.api, self.spec))
         image, shared_lines = pods_of(self.spec).image, start_lines(public_configuration(self.spec, self.processes))
         # Settings that were removed return to their defaults.

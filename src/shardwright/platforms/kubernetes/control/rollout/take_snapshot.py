@@ -9,12 +9,13 @@ from functools import partial
 from shardwright.engines import Version, engine_of
 from shardwright.errors import ObservationError
 from shardwright.platforms.kubernetes.blueprint import Blueprint
-from shardwright.platforms.kubernetes.containers import CERTIFICATES
+from shardwright.platforms.kubernetes.containers import CERTIFICATES, other_files, sidecar_secret
 from shardwright.platforms.kubernetes.control.client.api import MANAGER, Api, Object, if_allowed
 from shardwright.platforms.kubernetes.control.failures.lost_nodes import lost_members
 from shardwright.platforms.kubernetes.control.network.outer_services import surplus_services
 from shardwright.platforms.kubernetes.control.own_objects import deployed_files, read_objects
 from shardwright.platforms.kubernetes.control.pods.pod_queries import SCRIPTS, mounted_files
+from shardwright.platforms.kubernetes.control.pods.stale_containers import pods_with_scripts
 from shardwright.platforms.kubernetes.control.pods.watch_pods import read_pods, selector
 from shardwright.platforms.kubernetes.control.records.reconciler_status import has_release
 from shardwright.platforms.kubernetes.control.records.secrets import deployed_password, secret_fields
@@ -61,10 +62,15 @@ def completed(api: Api, snapshot: Snapshot, blueprint: Blueprint, allowed: Colle
         results |= dry_runs(api, [trial.policy], allowed)  # a Role may name the policies that a deploy writes
     is_new = not claims and not pods_of(spec).empty_dir
     of_chart = is_new and has_release(api, spec.name)
+    with_scripts: Collection[str] = ()
+    if any(run.change for one, run in results.items() if str(one) == f"Secret {sidecar_secret(spec.name)}"):
+        scripts = other_files(spec, pods_of(spec), blueprint.processes, sidecars=True)
+        with_scripts = pods_with_scripts(api, spec.name, scripts)
     return replace(
         snapshot,
         dry_runs=results,
         templates=read_templates(api, spec.name) if pods and (has_changes or has_old_pods) else {},
+        with_scripts=with_scripts,
         lost=lost_members(api, spec, pods, claims, allowed),
         surplus_services=surplus_services(api, spec),
         classes=if_allowed(lambda: api.objects("StorageClass")) if needs_class(spec, claims, blueprint.classes) else (),
