@@ -137,16 +137,23 @@ jobs:
     concurrency: {group: cache-staging, queue: max}
     env:
       FOLDER: staging
-    steps: &deploy
+    steps:
       - *checkout
       - *install
       - *write-keys
 
       # The inputs arrive as variables, so that the shell never reads them as code. Empty ones count as not set.
-      - name: Deploy and prove
+      - &deploy-and-prove
+        name: Deploy and prove
         working-directory: ${{ env.FOLDER }}
         env: *variables
         run: exec ../.venv/bin/pyinfra -y inventory.py deploy.py --data "allow=$ALLOW" --data "from_backup=$FROM_BACKUP"
+
+      # A deploy with other changes puts a security patch off. Production may have none, and would get the patch first.
+      - name: Deploy again, for a patch that is due
+        working-directory: ${{ env.FOLDER }}
+        env: *variables
+        run: exec ../.venv/bin/pyinfra -y inventory.py deploy.py
 
       - &keep-report
         name: Keep the report
@@ -167,7 +174,13 @@ jobs:
     concurrency: {group: cache-production, queue: max}
     env:
       FOLDER: production
-    steps: *deploy
+    steps: &deploy
+      - *checkout
+      - *install
+      - *write-keys
+      - *deploy-and-prove
+      - *keep-report
+      - *remove-keys
 
   by-hand:
     if: github.event_name == 'workflow_dispatch'

@@ -125,6 +125,10 @@ staging:
   extends: .deploy
   stage: staging
   variables: {FOLDER: staging}
+  script:
+    - ../.venv/bin/pyinfra -y inventory.py deploy.py
+    # A deploy with other changes puts a security patch off. Production may have none, and would get the patch first.
+    - ../.venv/bin/pyinfra -y inventory.py deploy.py
 
 production:
   extends: .deploy

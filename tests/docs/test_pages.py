@@ -133,6 +133,14 @@ def test_ci_examples_show_no_secret(name: str) -> None:
     assert not [line for line in said if re.search(r"set -x|echo .*(KEY|PASSWORD)", line)]
 
 
+def test_only_staging_is_deployed_twice() -> None:
+    github = yaml.safe_load((DOCS / "ci" / "github-actions.yml").read_text())["jobs"]
+    _, gitlab = yaml.safe_load_all((DOCS / "ci" / "gitlab-ci.yml").read_text())
+    for job, times in (("staging", 2), ("production", 1), ("by-hand", 1)):
+        for steps in (github[job]["steps"], gitlab[job].get("script", gitlab[".deploy"]["script"])):
+            assert sum("pyinfra -y" in line for line in lines(steps)) == times, job
+
+
 def test_the_gitlab_example_reads_the_report_that_runs_write() -> None:
     _, document = yaml.safe_load_all((ROOT / "docs" / "ci" / "gitlab-ci.yml").read_text())
     assert document[".with-report"]["artifacts"]["reports"]["junit"] == "$FOLDER/reports/latest.xml"

@@ -10,6 +10,9 @@ from pathlib import Path
 
 import pytest
 import redis
+from tests.kit.ports import block
+from tests.kit.processes import kill_working_in
+from tests.kit.projects.ci_jobs import LOCAL_INVENTORY, LOCAL_SPEC, GitHub, GitLab, Repository
 from tests.kit.projects.environments import CANARY, NEXT, Result, client
 from tests.kit.projects.local_cluster import STANDALONE, Local, claimed, read_until
 
@@ -121,6 +124,30 @@ def test_the_patch_waits_until_the_lines_of_its_warning_declare_what_was_made_by
                 assert server.config_get("notify-keyspace-events") == {"notify-keyspace-events": "xE"}
             with closing(redis.Redis("127.0.0.1", port, username="reports", password=NEXT)) as monitor:
                 assert monitor.dbsize() == 0
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("system", [GitHub, GitLab])
+def test_a_merge_that_edits_staging_patches_it_before_the_job_ends(system, tmp_path, earlier_bundle):
+    repository = Repository(tmp_path / "repository")
+    secrets = {"CACHE_PASSWORD": CANARY, "SSH_KEY": "no host needs it", "KNOWN_HOSTS": "no host has one"}
+    runner = system(repository, tmp_path / "runner", {"staging": secrets}, only="staging")
+    with block(20) as reserved:
+        ports = [*reserved[:6]]
+        spec = LOCAL_SPEC.format(ports=ports, root=tmp_path)
+        try:
+            earlier = spec.replace("engine: bundled", f"engine: {{product: bundled, bundle: {earlier_bundle}}}")
+            repository.add_project("staging", LOCAL_INVENTORY, earlier)
+            assert runner.by_hand(environment="staging")["by-hand"].proved
+            assert running(ports, "valkey_version") == [OLD] * 6
+
+            repository.add_project("staging", LOCAL_INVENTORY, spec + "settings: {maxmemory-samples: 7}\n")
+            job = runner.merge()["staging"]
+            assert job.proved
+            assert "is put off: this run has other changes" in text_of(job)
+            assert running(ports, "valkey_version") == [read_manifest(default_bundle()).version] * 6
+        finally:
+            kill_working_in(tmp_path)
 
 
 @pytest.mark.long

@@ -96,5 +96,6 @@ def test_the_unchanged_merge_job_brings_every_key_back_and_then_changes_nothing(
             started = [server.info()["run_id"] for server in servers(hosts)]
             second = github.merge()["staging"]
             assert second.proved, second
-            assert "nothing was changed" in second.out
+            # Each job deploys twice, and the second deploy of the rebuild has changed nothing, too.
+            assert second.out.count("nothing was changed") > rebuild.out.count("nothing was changed")
             assert [server.info()["run_id"] for server in servers(hosts)] == started
