@@ -78,7 +78,8 @@ class ReplacedValues:
         servers = read_live_servers(seats, context.rotation, self.read_files(topology, platform))
         if not restarted <= servers.keys():
             return None
-        effects, losses = Effects(restarted), {}
+        effects = Effects(restarted)
+        losses: dict[str, str] = {}
         overwritten = {name for _, name in anyway.settings}
         for finding in replaced_settings(topology, servers, effects):
             if finding.subject not in overwritten:
