@@ -32,7 +32,7 @@ ALLOWED = {
 """The files that ask, each with its reason."""
 ABILITIES = {
     HostSite: {site.FiltersBus, site.KeepsDisks, site.KeepsLook, site.OffersRoll, site.StartsServers, site.SwitchesBus},
-    PodSite: {site.AssignsVolumes, site.ExposesServers, site.Heals, site.OffersRoll},
+    PodSite: {site.AssignsVolumes, site.ExposesServers, site.Heals, site.OffersRoll, site.Schedules},
 }
 
 

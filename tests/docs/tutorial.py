@@ -15,8 +15,8 @@ STEP = re.compile(r"^```sh\n(.*?)^```\n(?:\n```text\n(.*?)^```$)?", re.MULTILINE
 
 def play(page: str, tmp_path: Path) -> list[tuple[str, str, str]]:
     """For each block: its commands, the output that the page shows, and what they printed, with `FAILED N` for a failure."""
-    with block(8) as ports:
-        steps = STEP.findall(re.sub(r"(?<!\d)700([0-7])\b", lambda found: str(ports[int(found[1])]), page))
+    with block(10) as ports:
+        steps = STEP.findall(re.sub(r"(?<!\d)700([0-9])\b", lambda found: str(ports[int(found[1])]), page))
         assert len(steps) == page.count("```sh")
         assert sum(bool(shown) for _, shown in steps) == page.count("```text")
         script = "".join(f"{{\n{typed}}} >{tmp_path}/{n}.out 2>&1\n" for n, (typed, _) in enumerate(steps))

@@ -1,4 +1,4 @@
-"""The judge of lives can fail: each test breaks the product or its servers, and plays one step on a single server."""
+"""The judge of lives can fail: each test breaks the product or its servers, and plays one step on the fakes."""
 
 from __future__ import annotations
 
@@ -39,6 +39,16 @@ def test_it_notices_a_retired_password_that_still_works(tmp_path, monkeypatch):
     monkeypatch.setattr(Memory, "document", with_previous)
     retirement = commit({"security.password": {"env": "NEW"}, "security.retired": {"env": "OLD"}})
     assert fault_of(tmp_path, {}, retirement) == "wrong-login"
+
+
+def test_it_notices_an_edit_that_ends_a_survival_in_silence(tmp_path, monkeypatch):
+    monkeypatch.setattr("shardwright.app.deploy.stages.check_survival", lambda *_, **__: None)
+    assert fault_of(tmp_path, {"mode": "sentinel"}, commit({"sentinel.quorum": 3})) == "survival-ended"
+
+
+def test_it_notices_a_question_about_a_survival_that_goes_on(tmp_path, monkeypatch):
+    monkeypatch.setattr("shardwright.model.placement.SurvivalChange.ended", property(lambda change: change.after))
+    assert fault_of(tmp_path, {"mode": "sentinel"}, commit({"replicas": 3})) == "asks-in-vain"
 
 
 @pytest.mark.parametrize("kind", ["lost", "undeleted"])

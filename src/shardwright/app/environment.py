@@ -12,7 +12,7 @@ import os
 import secrets
 from collections.abc import Callable, Mapping
 from contextlib import AbstractContextManager, closing
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from functools import cache, cached_property, partial
 from pathlib import Path
 from typing import TYPE_CHECKING
@@ -32,6 +32,7 @@ from shardwright.model.option_words import (
     place_of,
     with_secrets,
 )
+from shardwright.model.placement import Placement
 from shardwright.model.process import SERVER, beside
 from shardwright.model.seat import Seat
 from shardwright.model.secret import Secret
@@ -144,6 +145,14 @@ class Environment:
                 from shardwright.modes.sentinel.mode import SentinelMode  # clusters don't need its imports
 
                 return SentinelMode.of(self.spec, seats)
+
+    @property
+    def placement(self) -> Placement:
+        """See `Mode.placement`. Pods that nobody has looked at have no nodes, so it says nothing about their losses."""
+        if self.seats is not None or self.spec.kubernetes is None:
+            return self.mode.placement
+        unscheduled = tuple(replace(seat, host="", zone="") for seat in self.mode.processes)
+        return replace(self, seats=unscheduled).mode.placement
 
     @property
     def declares_addresses(self) -> bool:

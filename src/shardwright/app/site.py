@@ -20,7 +20,7 @@ if TYPE_CHECKING:
     from shardwright.app.job import Job
     from shardwright.members.replication.recovery import Recovery
     from shardwright.model.disk import Disk
-    from shardwright.model.placement import HostResources, PlaceForecast
+    from shardwright.model.placement import HostResources, PlaceForecast, SurvivalChange
     from shardwright.model.progress import PhaseProgress
     from shardwright.model.report import Finding, Report
     from shardwright.model.seat import Seat
@@ -222,6 +222,14 @@ class Heals(Protocol):
 
     def healing(self) -> Healing | None:
         """What does that; None until the site is inspected."""
+
+
+@runtime_checkable
+class Schedules(Protocol):
+    """A site that chooses the machine of each server itself, so that no seat says where a new one will run."""
+
+    def survival_change(self) -> SurvivalChange | None:
+        """Like `Mode.survival_change`, as of the last inspection; None if the deploy can't end any survival."""
 
 
 @runtime_checkable

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterator, Sequence
 
-from shardwright.errors import PlanError, ShardwrightError
+from shardwright.errors import PlanError, ShardwrightError, choices
 from shardwright.model.plan import Hazard
 
 REPEATED = 3
@@ -54,7 +54,7 @@ def missing_consent(hazards: Sequence[Hazard], allowed: Collection[str], what: s
     refusal = ConsentError(
         "hazard-not-allowed",
         what + f" is dangerous and was not allowed:\n{lines}",
-        hint=f"if that is what you want: --data allow={codes}",
+        hint=choices(*(hazard.instead for hazard in found), f"if that is what you want: --data allow={codes}"),
     )
     refusal.hazards = tuple(found)
     return refusal

@@ -21,6 +21,7 @@ class HazardKind(StrEnum):
     DISCARDS_WRITES = "discards-writes"
     DISCONNECTS_CLIENTS = "disconnects-clients"
     DROPS_LAST_REPLICA = "drops-last-replica"
+    ENDS_FAULT_TOLERANCE = "ends-fault-tolerance"
     EVICTS_KEYS = "evicts-keys"
     EXCEEDS_MEMORY = "exceeds-memory"
     FENCES_NODE = "fences-node"

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable
 from dataclasses import dataclass, field
 
 from shardwright.errors import ShardwrightError
@@ -21,11 +22,47 @@ class PlacedServer:
 
 @dataclass(frozen=True, slots=True)
 class DomainLoss:
-    """Whether the deployment survives the loss of any one failure domain at a level: ``host``, ``rack`` or ``zone``."""
+    """Whether the deployment survives the loss of any one failure domain at a level: ``host``, ``rack`` or ``zone``.
+
+    If it does not, `hint` says what would work, and `is_avoidable` whether its replicas and domains are enough for that.
+    """
 
     level: str
     survived: bool
     message: str
+    hint: str = ""
+    is_avoidable: bool = False
+
+
+def survived_levels(losses: Iterable[DomainLoss]) -> frozenset[str]:
+    """The levels at which any one domain may be lost."""
+    return frozenset(loss.level for loss in losses if loss.survived)
+
+
+@dataclass(frozen=True, slots=True)
+class SurvivalChange:
+    """What a deployment survives before a run, and after it. Both assume the best choice of primaries.
+
+    Attributes:
+        after: what it survives once it matches `cluster.yml`.
+        before: the levels at which it survives now, or may have until a member went down; None if nothing is known.
+        is_edit: whether its shards, replicas, hosts, zones or Sentinels change, and no earlier run has begun with that.
+        is_whole: whether all members are up.
+        knows_domains: whether `before` and `after` are more than guesses.
+    """
+
+    after: tuple[DomainLoss, ...]
+    before: frozenset[str] | None = None
+    is_edit: bool = True
+    is_whole: bool = False
+    knows_domains: bool = False
+
+    @property
+    def ended(self) -> list[DomainLoss]:
+        """The losses that it would stop surviving. If nothing is known, those that a better spec would survive."""
+        if self.before is None:
+            return [loss for loss in self.after if loss.is_avoidable]
+        return [loss for loss in self.after if not loss.survived and loss.level in self.before]
 
 
 @dataclass(frozen=True, slots=True)

@@ -475,6 +475,7 @@ class Hazard:
         harm: what would be lost, in words.
         slots: the slots whose keys would all be lost, if it knows them.
         way_out: the option of a deploy that avoids the harm, in words. A verb without that option leaves it out.
+        instead: the edit of `cluster.yml` that avoids the harm, for the hint.
     """
 
     code: HazardKind
@@ -482,6 +483,7 @@ class Hazard:
     harm: str
     slots: SlotSet = SlotSet()
     way_out: str = ""
+    instead: str = ""
 
     @property
     def message(self) -> str:

@@ -22,7 +22,7 @@ if TYPE_CHECKING:
     from shardwright.members.replication.vanished_hosts import Vanished
     from shardwright.members.run_context import RunContext
     from shardwright.model.drill import DrillKind, DrillTarget
-    from shardwright.model.placement import Placement
+    from shardwright.model.placement import Placement, SurvivalChange
     from shardwright.model.plan import Failover, Hazard, Phase, Plan
     from shardwright.model.price import Price
     from shardwright.model.process import Process
@@ -186,6 +186,9 @@ class Mode(Protocol):
             ObservationError: a server did not answer.
             PlanError: there is no safe plan.
         """
+
+    def survival_change(self, context: RunContext, new: NewProcesses) -> SurvivalChange:
+        """Which losses the running deployment survives, and which it would after a deploy. It looks once."""
 
     def obstacle_without(self, context: RunContext) -> Obstacle | None:
         """Why a run can't go on without `context.down`; None if it can. It looks once, and only at the others."""

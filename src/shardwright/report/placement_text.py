@@ -77,7 +77,7 @@ def placement_json(placement: Placement) -> dict[str, Any]:
                 "server": str(placed.seat),
                 "shard": placed.shard or None,
                 "role": placed.role,
-                "host": placed.seat.host,
+                "host": placed.seat.host or None,
                 "rack": placed.seat.rack or None,
                 "zone": placed.seat.zone or None,
             }

@@ -117,6 +117,8 @@ class Site:
     def consents(self, verb):
         """Those that the edits need. None of them allows a loss of keys."""
         consents = ["shortens-durability"] if verb == "deploy" else []
+        if verb == "deploy" and self.commit.size and self.platform != "loopback":  # there are only three machines
+            consents.append("ends-fault-tolerance")
         if self.mode == "standalone" and verb in ("deploy", "restart", "reboot"):
             consents.append("restarts-without-replica")
         return consents

@@ -18,6 +18,7 @@ EXCUSES = {
     "no-persistence": Excuse(LOSSES, "without persistence, all keys"),
     "unseen-servers": Excuse(DEPLOYING, "A preview can't check servers that are stopped or unreachable"),
     "used-spare": Excuse("docs/operate/growing.md", "The deploy then does everything else, and ends by asking"),
+    "unread-nodes": Excuse("docs/operate/growing.md", "pods are added, and the run may not read nodes"),
     "replicas-stay": Excuse("docs/operate/growing.md", "A plain deploy does not swap running replicas to repair that"),
     "users-stay": Excuse(DEPLOYING, "stay valid until you retire them"),
     "replaced-password": Excuse("docs/kubernetes/helm.md", "refuse the old one a day later"),

@@ -36,7 +36,7 @@ class UnderHelm(PodSite, RealSite):
     """`values` are those of the release; None before it is installed. Other commands run outside of Kubernetes."""
 
     name = "helm"
-    traits = frozenset({"real", "pods", "secrets"})
+    traits = frozenset({"real", "pods", "secrets", "unread-nodes"})
     engines = (("valkey", "9.1"),)
     front_ends = ()
     node_timeout = 10

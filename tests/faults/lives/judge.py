@@ -21,6 +21,7 @@ from tests.faults.history import slot_of
 from tests.faults.lives.excuses import EXCUSES, OF_FORMER_LOGINS
 from tests.faults.lives.servers import UNREACHED
 from tests.faults.lives.site import FILE, SENTINEL_OFFSET, Call
+from tests.faults.lives.survival import CONSENT, survived
 from tests.faults.wire import Refusal
 
 CATCH_UP = 30
@@ -141,6 +142,19 @@ class Judge:
             self.excuse("used-spare" if asks_at_the_end else "unseen-servers")
         if run.exit == 0:
             self._check_restarts(before, preview, is_whole=is_whole)
+
+    def check_survival(self, before, old, call):
+        """An edit of the spec `old` has needed its consent exactly if it has ended one of the survivals `before`."""
+        after = survived(self.servers, call.spec, call.spec)
+        if after is None:  # `check_deployment` says what is missing
+            return
+        ended, has_asked = before - after, CONSENT in call.allow
+        if has_asked and not ended:
+            raise Fault("asks-in-vain", f"the deployment has survived {sorted(before)}, and survives {sorted(after)}")
+        if ended and not has_asked:
+            if not self.site.has("unread-nodes") or call.spec.members <= old.members:
+                raise Fault("survival-ended", f"nobody was asked, but a lost {' or '.join(sorted(ended))} is fatal now")
+            self.excuse("unread-nodes")
 
     def check_reasons(self, spec, parts):
         """The refusal of a spec names the reasons of all `parts`: those are specs with only one of its mistakes."""

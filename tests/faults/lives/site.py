@@ -25,6 +25,7 @@ TRAITS = {
     "hosts": "several hosts, which may leave or be in zones",
     "pods": "the section `kubernetes`, and a reconciler that repairs while a refused commit stays",
     "secrets": "passwords in Secrets, whose changes the reconciler takes through a rotation",
+    "unread-nodes": "nobody has the right to read nodes",
     "reboots": "the verb `reboot`",
     "apply": "commits that `apply` carries out",
     "kills": "runs that are killed after an effect",

@@ -7,6 +7,7 @@ from dataclasses import replace
 
 from tests.faults.lives.judge import Fault, failure
 from tests.faults.lives.site import FILE, Call
+from tests.faults.lives.survival import CONSENT, changes_shape, survived
 
 ROUNDS = 5
 """Runs of one command. Each refusal must bring the user a step further."""
@@ -35,6 +36,7 @@ def implied_consents(words, old, new):
         "disconnects-clients": changes(*logins, "haproxy", "tls") or new.members < new.servers,
         "closes-used-port": changes("tls", "haproxy", "exporter"),
         "drops-last-replica": old.replicas > new.replicas == 0 or swaps_only_replicas,
+        CONSENT: changes_shape(old, new) and bool(old.replicas),  # the judge checks whether a survival has ended
         "moves-most-slots": changes("leaving"),  # after failovers, that host may have most primaries
         "switches-to-valkey": old.engine[0] != new.engine[0],
         "serves-partial-data": verb == "restore",
@@ -120,7 +122,9 @@ class User:
         preview = judge.run(replace(call, words=words, by="", killed_at=0))
         if self.is_calm:
             judge.check_unchanged(before, "preview-changes", " ".join(words))
-        earlier = [*specs]
+        earlier, survived_before = [*specs], None
+        if self.is_calm and is_plain_deploy and changes_shape(self.spec, call.spec):
+            survived_before = survived(self.servers, self.spec, call.spec)
         specs.append(call.spec)
         with self.application.working():
             run = judge.run(call)
@@ -133,6 +137,8 @@ class User:
         if verb in ENDS_SERVERS and run.exit == 0:
             before = before._replace(processes={})
         judge.check_run(before, preview, run, is_calm=self.is_calm, all_ran=all_ran)
+        if run.exit == 0 and survived_before is not None:
+            judge.check_survival(survived_before, earlier[-1], call)
         if run.exit != 0 and not (run.report and run.report["run"]["changed"]):
             specs[:] = earlier
         return run

@@ -51,9 +51,9 @@ def test_the_manuals_project_grows_restarts_and_shrinks(lab, tmp_path):
     project.write("deploy.py", MANUAL_DEPLOY)
     project.write("app.env.j2", MANUAL_TEMPLATE)
 
-    def deploy(more=""):
+    def deploy(more="", options=""):
         project.write("cache.yml", f"{spec}\n{more}\n")
-        result = project.type("pyinfra -y inventory.py deploy.py")
+        result = project.type(f"pyinfra -y inventory.py deploy.py {options}")
         assert result.proved, result
         return result.out
 
@@ -63,7 +63,7 @@ def test_the_manuals_project_grows_restarts_and_shrinks(lab, tmp_path):
 
     with judging(connection_of(project)) as judge:
         project.write("inventory.py", INVENTORY.replace('"shardwright_instances": 2', '"shardwright_instances": 3'))
-        growth = judge.run(lambda: deploy("shards: 4"))
+        growth = judge.run(lambda: deploy("shards: 4", "--data allow=ends-fault-tolerance"))
         assert shards_of(project.cache[0]) == 4
         assert not growth.unannounced, growth
 

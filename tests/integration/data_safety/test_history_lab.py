@@ -42,7 +42,12 @@ def test_every_key_survives_growth_a_shrink_a_stale_replica_rewrites_and_a_power
         cluster.mset_nonatomic(KEYS)
 
     with writing(project, keys):
-        deploy(project, f"{ROOM_FOR_MORE}shards: 4\n")
+        (project.folder / "cache.yml").write_text(f"{ROOM_FOR_MORE}shards: 4\n")
+        refused = project.deploy()
+        assert "a fourth host" in refused.out + refused.err, refused
+        assert len(running_servers(project)) == 6
+        grown = project.type("pyinfra -y inventory.py deploy.py --data allow=ends-fault-tolerance")
+        assert grown.proved, grown
         assert shard_count(project) == 4
         deploy(project, f"{ROOM_FOR_MORE}shards: 3\n")
         assert shard_count(project) == 3

@@ -168,7 +168,7 @@ def test_refusals_come_before_any_command(deployed: Deployment, hosts: list[LabH
     deployed.write(f"{spec}settings: {{databases: 4}}\n")
     assert "[reboot-undeployed]" in refusal()
     deployed.write(spec.replace("down_after: 3", "down_after: 3, quorum: 3"))
-    assert is_proved(done := deployed.run()), done
+    assert is_proved(done := deployed.run("cluster", "--data", "allow=ends-fault-tolerance")), done
     assert "suspends-failover" in refusal()
     hosts[0].exec(f"systemctl disable {SERVER}")
     assert "[reboot-undeployed]" in refusal()

@@ -404,7 +404,7 @@ def test_a_loss_that_no_layout_survives_is_only_information() -> None:
     found = report(seen(), in_zones("abcabc"))
     (finding,) = [f for f in found.findings if f.code == "zone-loss-fatal"]
     assert (finding.subject, finding.severity) == ("a, b, c", Severity.INFO)
-    assert "three or more" in finding.hint
+    assert "keep each shard's members apart" in finding.hint
 
 
 @pytest.mark.parametrize("cordoned", [False, True])

@@ -10,6 +10,7 @@ from collections.abc import Callable, Collection
 from shardwright.app.data_safety.files_aside import report_files_aside
 from shardwright.app.data_safety.unfinished_restore import closed
 from shardwright.app.deploy.stages import Deploy
+from shardwright.app.deploy.survival import check_survival
 from shardwright.app.down_members import offering_to_skip, refuse_down_members, skip_down_members
 from shardwright.app.hosts import new_cluster_bus
 from shardwright.app.hosts.check_passwords import config_changes
@@ -125,6 +126,7 @@ class LastPart(Deploy):
         skip_down_members(self.session)
         site.look()
         self.check_joins()
+        check_survival(self.session)
         for host in site.included:  # an earlier task has written the rest of the files
             site.pending.hold_back(host, host.wanted().changes)
         starts = site.platform.supervisor.started() if site.platform.supervisor is not None else {}

@@ -33,7 +33,7 @@ def preview_places(session: Session) -> bool:
     refusal = merged(refusals, subject="checks") if refusals else None
     if refusal is not None:
         refusal.reword(session.worded)
-    session.preview = Preview(session.mode.placement, places, error=refusal, restores=True)
+    session.preview = Preview(session.environment.placement, places, error=refusal, restores=True)
     return refusal is None
 
 

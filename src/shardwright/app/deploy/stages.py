@@ -19,6 +19,7 @@ from shardwright.app.data_safety.saved_data import save_moved_data
 from shardwright.app.deploy import server_plan
 from shardwright.app.deploy.idle_imports import importing_when_idle
 from shardwright.app.deploy.optional_roll import preview_roll, roll_if_due
+from shardwright.app.deploy.survival import check_survival
 from shardwright.app.down_members import (
     give_up_silent_hosts,
     give_up_unreached_hosts,
@@ -183,6 +184,7 @@ class Deploy:
         return (
             _Stage.check(self.survey),
             _Stage.check(self.check_joins),
+            _Stage.check(partial(check_survival, self.session)),
             _Stage(self.recovery.promote_first, self.check_saved_plan),
         )
 
@@ -195,7 +197,7 @@ class Deploy:
         skip_down_members(session)
         places = session.site.forecast() if installs else ()
         memories = memories_of(session.environment.spec)
-        session.preview = Preview(session.mode.placement, places, down=session.down, memories=memories)
+        session.preview = Preview(session.environment.placement, places, down=session.down, memories=memories)
         give_up_unreached_hosts(session, self._refusals_of_places)
         try:
             for stage in self._installing_stages() if installs else self._applying_stages():
@@ -346,6 +348,7 @@ class Deploy:
         A server that can't be asked now is judged by the plan. Until then, the new settings stay out of all files.
         """
         if self.only_servers:
+            check_survival(self.session, only_servers=True)
             return
         refuse_unread_hosts(self.session)
         if refusals := self._refusals_of_servers(()):
@@ -370,6 +373,9 @@ class Deploy:
         if supervisor is not None and not self.restores:
             with collected(refusals):
                 self._check_plan(None if self._has_plan_file else supervisor)
+        if self.knows_options and not self.restores:
+            with collected(refusals):
+                check_survival(session, is_unattended=self.is_unattended)
         return refusals
 
     def _check_plan(self, supervisor: Supervisor | None) -> None:

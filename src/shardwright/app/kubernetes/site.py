@@ -24,7 +24,7 @@ from shardwright.app.sentinel_consent import check_sentinels
 from shardwright.app.session import NewSession, Session
 from shardwright.app.shared_ca import shared_ca_hazards
 from shardwright.app.sidecar_password import needs_sidecar_password
-from shardwright.app.site import AssignsVolumes, ExposesServers, Heals, OffersRoll
+from shardwright.app.site import AssignsVolumes, ExposesServers, Heals, OffersRoll, Schedules
 from shardwright.app.verbs import verb_of
 from shardwright.errors import PlanError, ShardwrightError
 from shardwright.members.replication.control.read_info import read_info
@@ -34,7 +34,7 @@ from shardwright.model.disk import Disk
 from shardwright.model.edit import Aspect
 from shardwright.model.hazard_kind import HazardKind
 from shardwright.model.key_record import read_record
-from shardwright.model.placement import PlaceForecast
+from shardwright.model.placement import PlaceForecast, SurvivalChange
 from shardwright.model.plan import Hazard
 from shardwright.model.process import server_of
 from shardwright.model.refusals import as_one, collected
@@ -149,7 +149,7 @@ def _skip_again(session: Session) -> None:
 
 
 @dataclass
-class PodSite(AssignsVolumes, ExposesServers, Heals, OffersRoll):
+class PodSite(AssignsVolumes, ExposesServers, Heals, OffersRoll, Schedules):
     """See `Site`. It adds the servers' answers to the platform's plan.
 
     `image` is that of the bundled engine; None if `cluster.yml` names another.
@@ -305,6 +305,12 @@ class PodSite(AssignsVolumes, ExposesServers, Heals, OffersRoll):
         for pod in rollout.without_sentinel:  # its server keeps its data
             names |= {seat.name for seat in skipped.processes_of(Seat(pod.name, pod.node))} - {pod.name}
         return names
+
+    def survival_change(self) -> SurvivalChange | None:
+        """See `Schedules.survival_change`."""
+        from shardwright.app.kubernetes.survival import survival_change  # only deploys need its imports
+
+        return survival_change(self.session, self.platform.api, self._deploy.rollout)
 
     def down_members(self) -> Mapping[Seat, str]:
         """See `Site.down_members`."""

@@ -9,6 +9,8 @@ from shardwright.model.servers import Servers
 
 Label = Callable[[Seat], str]
 
+FEWEST_DOMAINS = 3
+"""With fewer, one domain has half of the votes, and nothing fails over without it."""
 LEVELS: tuple[tuple[str, Label], ...] = (
     ("host", lambda node: node.host),
     ("rack", lambda node: f"{node.zone}/{node.rack}" if node.rack else ""),
@@ -27,3 +29,8 @@ def labelled_levels(servers: Servers) -> tuple[tuple[str, Label, tuple[str, ...]
         if "" not in domains:
             found.append((name, label, domains))
     return tuple(found)
+
+
+def spread_levels(servers: Servers) -> frozenset[str]:
+    """The levels at which the servers are in several domains."""
+    return frozenset(level for level, _, domains in labelled_levels(servers) if len(domains) > 1)

@@ -3,8 +3,10 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
+from dataclasses import replace
 from enum import StrEnum
 
+from shardwright.members.settings.restart_needs import ZONE
 from shardwright.model.option_words import ENVIRONMENT
 from shardwright.model.report import Finding, Severity
 from shardwright.model.seat import Seat
@@ -37,6 +39,11 @@ def primary_zone(servers: Servers) -> str:
 def in_primary_zone(seats: Iterable[Seat]) -> list[Seat]:
     """Those of the seats that are in that zone."""
     return [seat for seat in seats if seat.in_primary_zone]
+
+
+def as_deployed(seat: Seat, settings: Mapping[str, str]) -> Seat:
+    """The seat in the zone that its running server names. Only Valkey 8 and newer name one."""
+    return replace(seat, zone=settings.get(ZONE) or seat.zone)
 
 
 def outside_findings(zone: str, shard: str, primary: Seat, members: Sequence[Seat]) -> Iterator[Finding]:

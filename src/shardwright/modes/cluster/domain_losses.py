@@ -10,9 +10,10 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Collection, Iterable, Mapping, Sequence
 
-from shardwright.members.replication.failure_levels import Label, labelled_levels
-from shardwright.members.replication.zones import in_primary_zone, primary_zone
+from shardwright.members.replication.failure_levels import FEWEST_DOMAINS, Label, labelled_levels
+from shardwright.members.replication.zones import TWO_SITES, in_primary_zone, primary_zone
 from shardwright.model.seat import Seat
+from shardwright.model.wording import count
 from shardwright.modes.cluster.observation import Health
 from shardwright.modes.cluster.state import ClusterState, StrangerState
 from shardwright.modes.cluster.topology import Topology
@@ -35,6 +36,30 @@ def fatal_domains(
     return tuple(d for d in domains if any(h <= {d} for h in held) or (kept - primaries[d]) * 2 <= len(copies))
 
 
+def best_leading(topology: Topology) -> list[Seat]:
+    """The best distribution of primaries that the topology allows when all members are up."""
+    preferred, able = {}, {}
+    for shard in topology.shards:
+        able[shard.name] = [node for node in shard.members if not node.cordoned]
+        preferred[shard.name] = min((shard.primary, *shard.members), key=lambda node: node.cordoned)
+    changed = failovers_for_majority(topology, preferred, able)
+    return [*{**preferred, **dict(changed)}.values()]
+
+
+def what_survives(topology: Topology, level: str, domains: int) -> str:
+    """The hint for a topology that no choice of primaries lets survive the loss of one of its `domains`."""
+    if level == "zone" and primary_zone(topology):
+        return f"to prepare for the loss of a site: {TWO_SITES}"
+    if domains < FEWEST_DOMAINS:
+        return f"use three or more {level}s, and keep each shard's members apart (now: {count(domains, level)})"
+    if any(len(shard.members) == 1 for shard in topology.shards):
+        return "set replicas to 1 or more"
+    # No other numbers force half of the primaries into one of three or more domains.
+    if (len(topology.shards), domains) == (4, 3):
+        return f"use 3 shards, 5 or more, or a fourth {level}: of 4 primaries, one of three {level}s always has half"
+    return f"give each {level} about as many servers as the others, and keep each shard's members apart"
+
+
 def owner_count(state: ClusterState) -> int:
     """Number of nodes that own slots, including silent ones. These nodes vote in elections."""
     return sum(bool(node.slots) for node in state.nodes.values()) + sum(bool(s.slots) for s in state.strangers)
@@ -50,8 +75,8 @@ def votes_missing(state: ClusterState) -> int:
 
     An election needs more than half of all slot owners, including those that are down.
     """
-    count, gone = owner_count(state), len(owners_gone(state))
-    return max(0, count // 2 + 1 - (count - gone)) if gone else 0
+    owners, gone = owner_count(state), len(owners_gone(state))
+    return max(0, owners // 2 + 1 - (owners - gone)) if gone else 0
 
 
 def has_votes(state: ClusterState) -> bool:

@@ -33,7 +33,7 @@ if TYPE_CHECKING:
     from shardwright.members.replication.survey import ReadDisks, ShardSurvey
     from shardwright.members.replication.vanished_hosts import Vanished
     from shardwright.members.run_context import RunContext
-    from shardwright.model.placement import Placement
+    from shardwright.model.placement import Placement, SurvivalChange
     from shardwright.modes.cluster.control.proof import RunResult
     from shardwright.modes.cluster.control.run import PlanPreview
     from shardwright.modes.mode import DrillOrder, Maintenance
@@ -110,6 +110,14 @@ class ClusterMode:
 
         require_apart(self.topology)
         return preview_plan(self._reached(context), context, new)
+
+    def survival_change(self, context: RunContext, new: NewProcesses) -> SurvivalChange:
+        """See `Mode.survival_change`."""
+        from shardwright.modes.cluster.control.growth import glance_at_growth
+        from shardwright.modes.cluster.survival_change import survival_change
+
+        topology = self._reached(context)
+        return survival_change(topology, glance_at_growth(topology, context, new))
 
     def needed_spares(self, context: RunContext, stopped: Collection[Seat], *, waits: bool) -> Sequence[Seat]:
         """See `growth.needed_spares`."""

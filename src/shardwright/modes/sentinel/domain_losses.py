@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Iterator
 from dataclasses import replace
 
-from shardwright.members.replication.failure_levels import Label, labelled_levels
-from shardwright.members.replication.zones import ZoneLoss, losses_text
+from shardwright.members.replication.failure_levels import FEWEST_DOMAINS, Label, labelled_levels
+from shardwright.members.replication.zones import ZoneLoss, losses_text, primary_zone
 from shardwright.model.placement import DomainLoss
 from shardwright.model.wording import count
 from shardwright.modes.sentinel.topology import Topology
@@ -23,10 +23,21 @@ def domain_losses(topology: Topology) -> Iterator[DomainLoss]:
             text = f"the deployment would not survive the loss of {level} {names}: {reasons}"
             if level == "zone":
                 text += losses_text({zone: _zone_loss(topology, zone, is_fatal=zone in fatal) for zone in domains})
-            yield DomainLoss(level, False, text)
+            is_avoidable = len(domains) >= FEWEST_DOMAINS and not (level == "zone" and primary_zone(topology))
+            yield DomainLoss(level, False, text, _what_survives(topology, level, len(domains)), is_avoidable)
         else:
             text = f"any one {level} of {len(domains)} may be lost: the others elect a primary, and it accepts writes"
             yield DomainLoss(level, True, text)
+
+
+def _what_survives(topology: Topology, level: str, domains: int) -> str:
+    if len(topology.nodes) - 2 < replicas_to_write(dict(topology.settings)):
+        return "add a replica, or lower min-replicas-to-write"
+    if domains < FEWEST_DOMAINS:
+        return f"use three or more {level}s, with a Sentinel in each"
+    if topology.votes_needed > (majority := topology.voters // 2 + 1):
+        return f"lower sentinel.quorum to {majority}"
+    return f"use an odd number of Sentinels, and spread them and the servers evenly over the {level}s"
 
 
 def _zone_loss(topology: Topology, zone: str, *, is_fatal: bool) -> ZoneLoss:

@@ -15,7 +15,7 @@ from shardwright.members.replication.stale_plan import refuse_stale_plan
 from shardwright.members.replication.zones import primary_zone
 from shardwright.model.new_processes import NewProcesses
 from shardwright.model.option_words import ENVIRONMENT
-from shardwright.model.placement import PlacedServer, Placement
+from shardwright.model.placement import PlacedServer, Placement, SurvivalChange
 from shardwright.model.plan import Hazard, Phase
 from shardwright.model.process import SERVER, Process
 from shardwright.model.report import Finding, Report
@@ -27,6 +27,8 @@ from shardwright.modes.sentinel.domain_losses import domain_losses
 from shardwright.modes.sentinel.living_members import living_topology, obstacle
 from shardwright.modes.sentinel.processes import processes
 from shardwright.modes.sentinel.sentinel_users import sentinel_member_lines
+from shardwright.modes.sentinel.state import State
+from shardwright.modes.sentinel.survival_change import survival_change
 from shardwright.modes.sentinel.topology import SENTINEL, Topology, place
 from shardwright.modes.sentinel.vanished_servers import vanished_servers
 from shardwright.ports import Transport
@@ -98,12 +100,20 @@ class SentinelMode:
 
     def obstacle_without(self, context: RunContext) -> Obstacle | None:
         """See `Mode.obstacle_without`."""
+        return obstacle(self._reached(context), self._glance(context))
+
+    def survival_change(self, context: RunContext, new: NewProcesses) -> SurvivalChange:
+        """See `Mode.survival_change`."""
+        return survival_change(self.topology, self._glance(context), new.names)
+
+    def _glance(self, context: RunContext) -> State:
+        """One look at the members that the run does not skip, with the logins that they accept."""
         topology, transport, rotation = self._reached(context), context.transport, context.rotation
         if rotation is not None and context.security.closed:  # a member that refuses all logins may only be behind
             survey = rotation.survey_users((*topology.all_servers, *topology.all_sentinels))
             transport = rotation.transport_with_working_logins(survey)
         # With `down`, the state would not show what the Sentinels think of those members.
-        return obstacle(topology, observe(replace(topology, down=frozenset()), transport))
+        return observe(replace(topology, down=frozenset()), transport)
 
     def preview_plan(self, context: RunContext, new: NewProcesses | None = None) -> PlanPreview:
         """See `Mode.preview_plan`."""

@@ -209,10 +209,7 @@ def _survival(topology: Topology) -> Iterator[Finding]:
         if loss.survived:
             yield Finding(f"{loss.level}-loss-survived", Severity.OK, topology.name, loss.message)
         else:
-            hint = f"use three or more {loss.level}s, with a Sentinel in each"
-            if len(topology.nodes) - 2 < replicas_to_write(dict(topology.settings)):
-                hint = "add a replica, or lower min-replicas-to-write"
-            yield Finding(f"{loss.level}-loss-fatal", Severity.INFO, topology.name, loss.message, hint)
+            yield Finding(f"{loss.level}-loss-fatal", Severity.INFO, topology.name, loss.message, loss.hint)
 
 
 def _sites(topology: Topology, state: State) -> Iterator[Finding]:

@@ -65,7 +65,21 @@ def accepts(node: Object, pod: Object) -> bool:
     """Whether a node is Ready, and a pod with this spec may start there."""
     if readiness(node).get("status") != "True" or (node.get("spec") or {}).get("unschedulable"):
         return False
-    barring = (taint for taint in taints(node) if taint.get("effect") != "PreferNoSchedule")
+    return _suits(node, pod, taints(node))
+
+
+def usable_nodes(nodes: Iterable[Object], pod: Object) -> dict[str, str]:
+    """The zone of each node that accepts a pod with this spec, or will after its drain or outage; by the node's name."""
+    zones = {}
+    for node in nodes:
+        lasting = [taint for taint in taints(node) if not taint["key"].startswith(("node.kubernetes.io/", *_DRAINING))]
+        if _suits(node, pod, lasting):
+            zones[name_of(node)] = _labels(node).get(ZONE_LABEL, "")
+    return zones
+
+
+def _suits(node: Object, pod: Object, its_taints: Iterable[Object]) -> bool:
+    barring = (taint for taint in its_taints if taint.get("effect") != "PreferNoSchedule")
     if not all(any(_tolerates(one, taint) for one in pod.get("tolerations") or ()) for taint in barring):
         return False
     affinity = (pod.get("affinity") or {}).get("nodeAffinity") or {}

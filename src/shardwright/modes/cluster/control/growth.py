@@ -61,6 +61,14 @@ def expected_state(topology: Topology, context: RunContext, new: NewProcesses) -
     return topology, state
 
 
+def glance_at_growth(topology: Topology, context: RunContext, new: NewProcesses) -> ClusterState:
+    """Like `expected_state`, but it looks once, and also guesses while members are down."""
+    state = read_state(topology, _logged_in(topology.living, context).transport)
+    if state.nodes and new.names:
+        state = merge_views(_with_new_servers(topology, state, new), topology.spares)
+    return with_fitted_silences(topology, state)
+
+
 def needed_spares(topology: Topology, context: RunContext, stopped: Collection[Seat], *, waits: bool) -> list[Seat]:
     """Those of the `stopped` servers, which are empty and alone, that a shard needs.
 

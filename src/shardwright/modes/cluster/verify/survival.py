@@ -15,11 +15,11 @@ from dataclasses import replace
 
 from shardwright.members.replication.failure_levels import LEVELS, Label, labelled_levels
 from shardwright.members.replication.older_replicas import newer_members
-from shardwright.members.replication.zones import TWO_SITES, ZoneLoss, losses_text, outside_findings, primary_zone
+from shardwright.members.replication.zones import ZoneLoss, losses_text, outside_findings, primary_zone
 from shardwright.model.option_words import DEPLOY_LINE, ENVIRONMENT
 from shardwright.model.report import Finding, Severity
 from shardwright.model.seat import Seat
-from shardwright.modes.cluster.domain_losses import failovers_for_majority, fatal_domains
+from shardwright.modes.cluster.domain_losses import best_leading, fatal_domains, what_survives
 from shardwright.modes.cluster.shard_copies import electable_copies, leading_nodes, live_copies
 from shardwright.modes.cluster.state import ClusterState
 from shardwright.modes.cluster.topology import Topology
@@ -31,7 +31,7 @@ def survival(topology: Topology, state: ClusterState) -> Iterator[Finding]:
     """For each level of failure domains with labels, report whether the cluster survives the loss of any one domain."""
     leading = leading_nodes(topology, state)
     copies = electable_copies(topology, state)
-    best = _best_leading(topology)
+    best = best_leading(topology)
     views = state.views
     newer = {seat for shard in topology.shards for seat in newer_members(shard.members, views)} - {*leading.values()}
     yield from shared_domains(topology)
@@ -72,7 +72,7 @@ def _is_asked_for(
 ) -> bool:
     """Whether the primaries that the user has chosen are the only reason why a domain must not fail."""
     is_chosen = bool(topology.asked_primaries) and topology.asked_primaries <= {*leading.values()}
-    return is_chosen and not fatal_domains(copies, _best_leading(topology), label, domains)
+    return is_chosen and not fatal_domains(copies, best_leading(topology), label, domains)
 
 
 def _zone_losses(
@@ -129,29 +129,16 @@ def _finding(topology: Topology, level: str, count: int, lost: tuple[str, ...], 
         return Finding(f"{level}-loss-survived", Severity.OK, topology.name, message)
     names = ", ".join(lost)
     message = f"the cluster would not survive the loss of {level} {names}"
-    few = f"{count} {level}{'' if count == 1 else 's'}"
     hint = (
         "bring back unreachable or disconnected servers, and allow failover (cluster-replica-no-failover no); then  "
         f"shardwright deploy {ENVIRONMENT}  spreads the primaries by failover"
         if possible
-        else f"use three or more {level}s, and keep each shard's members apart (now: {few})"
+        else what_survives(topology, level, count)
     )
-    if level == "zone" and primary_zone(topology):
-        hint = f"to prepare for the loss of a site: {TWO_SITES}"
     cordoned = sorted({node.host for shard in topology.shards for node in shard.members if node.cordoned})
     if cordoned and not possible:
         hint = f"finish the drain of {', '.join(cordoned)}, or uncordon; and {hint}"
     return Finding(f"{level}-loss-fatal", Severity.ERROR if possible else Severity.INFO, names, message, hint)
-
-
-def _best_leading(topology: Topology) -> list[Seat]:
-    """The best distribution of primaries that the topology allows when all members are up."""
-    preferred, able = {}, {}
-    for shard in topology.shards:
-        able[shard.name] = [node for node in shard.members if not node.cordoned]
-        preferred[shard.name] = min((shard.primary, *shard.members), key=lambda node: node.cordoned)
-    changed = failovers_for_majority(topology, preferred, able)
-    return [*{**preferred, **dict(changed)}.values()]
 
 
 def shared_domains(topology: Topology) -> Iterator[Finding]:
