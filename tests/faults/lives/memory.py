@@ -23,8 +23,8 @@ from shardwright.app.data_safety import recovery
 from shardwright.platforms.hosts.state.host_findings import HostSummary
 
 VERSIONS = {"9.1": "9.1.2", "8.1": "8.1.1", "7.0": "7.0.15", "8.8": "8.8.0"}
-OPENERS = ("shardwright.app.open_session", "shardwright.app.run", "shardwright.app.clients.members")
-"""The modules that hold the name `open_session`."""
+OPENERS = ("shardwright.app.run", "shardwright.app.clients.members", "shardwright.app.open_session")
+"""The modules that hold the name `open_session`. Its source is last: a module imported after that would keep the fake."""
 
 
 class Memory(InVirtualTime):
