@@ -407,6 +407,20 @@ def test_the_users_inventory_can_ask_for_the_check_before_the_logins(home):
 
 
 @pytest.mark.long
+def test_the_command_line_checks_the_users_inventory_before_the_logins(home):
+    home.add_all(["changed"])
+    (home.folder / "inventory.py").write_text(home.own_inventory())
+    (home.folder / "cluster.yml").write_text(
+        "{name: trial, engine: bundled, mode: standalone, hosts: {inventory: inventory.py, group: cache}}"
+    )
+    variables = os.environ | {"HOME": str(home.folder)}
+    result = run(PYINFRA.with_name("shardwright"), "deploy", ".", "--verbose", cwd=home.folder, env=variables)
+    assert CHANGED in result.stderr
+    assert "Connected" not in result.stderr
+    assert home.changed_files() == []
+
+
+@pytest.mark.long
 def test_a_certificate_that_pyinfra_refuses_is_named_and_the_hint_helps(home):
     home.add_all(["strict-certified"])
     inventory = f"web = ['@local']\n{home.own_inventory()}"
