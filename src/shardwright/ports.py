@@ -136,6 +136,19 @@ class BusProber(Protocol):
         ...
 
 
+class UserRecord(Protocol):
+    """Tells the users that deploys have given the members from those that somebody has made by hand."""
+
+    def read(self) -> Collection[str]:
+        """The users in the members' files, and those that were there or were noted since `forget`."""
+
+    def note(self, declared: Collection[str]) -> None:
+        """Add these before running members get them: the run may end before its files, and its edit be reverted."""
+
+    def forget(self, declared: Collection[str]) -> None:
+        """Note that no member lets in any of those beyond the `declared` ones. That counts as no change."""
+
+
 class Supervisor(Protocol):
     """The service managers of the hosts."""
 

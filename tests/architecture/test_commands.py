@@ -27,6 +27,7 @@ WRITES = {
         "FAILOVER",
         "FLUSHALL",
         "FLUSHDB",
+        "DELUSER",
         "FLUSHSLOTS",
         "FORGET",
         "FUNCTION",

@@ -99,7 +99,7 @@ def test_a_seal_that_does_not_open_changes_no_password(deleted):
         deployment.api.remove("Secret", name)
     server = deployment.kubernetes.server(*deployment.kubernetes.members)
 
-    deployment.run(Command.APPLY)  # the commit is reverted
+    deployment.run(Command.APPLY, allow=("locks-out-clients",))  # the commit is reverted
     assert server.users[SIDECAR].accepts(password)
     assert deployment.deploy(allow=RESTARTS).report.healthy
     assert exporters_password(deployment) == password

@@ -36,7 +36,7 @@ from shardwright.model.option_words import Wording
 from shardwright.model.plan import Step, hosts_of_steps
 from shardwright.model.progress import Progress, no_progress
 from shardwright.model.report import Finding, Report
-from shardwright.model.run import RunRecord
+from shardwright.model.run import Command, RunRecord
 from shardwright.model.seat import Seat
 from shardwright.model.wire import Silence
 from shardwright.modes.mode import Mode, RunResult
@@ -254,6 +254,7 @@ class Session:
         # A plan in a file may be for `apply`, which leaves the sidecars as they are.
         if self.verb.installs and self.request.restart and self.request.plan is None and self.request.out is None:
             security = replace(security, ends_sidecar=True)
+        places = self.preview.places if self.preview is not None else ()
         main = self.transport()
         try:
             yield Rotation(
@@ -265,6 +266,9 @@ class Session:
                 begun=self.steps.passwords_changed,
                 require_lock=self.require_lock,
                 allowed=self.request.allow,
+                revokes=self.request.command in (Command.DEPLOY, Command.APPLY, Command.PLAN),
+                user_record=platform.user_record,
+                caught_up=[seat for place in places for seat in place.caught_up],
             )
         finally:
             main.close()

@@ -120,6 +120,7 @@ class PlaceForecast:
         diffs: how its files or objects would differ, if the user has asked for that.
         stages: the stages that would make the changes; empty for other places than hosts.
         renewed: names of the processes that would be made again without their data.
+        caught_up: the members that would first lose the passwords that they have kept while they were down.
         edit: how `cluster.yml` differs from what is deployed, if a deploy is refused; one place has it for all.
     """
 
@@ -132,6 +133,7 @@ class PlaceForecast:
     ports: tuple[NeededPorts, ...] = ()
     stages: frozenset[DeployStage] = frozenset()
     renewed: tuple[str, ...] = ()
+    caught_up: tuple[Seat, ...] = field(default=(), kw_only=True)
     diffs: tuple[FileDiff, ...] = field(default=(), kw_only=True)
     edit: Edit = field(default=Edit(), kw_only=True)
 

@@ -22,6 +22,7 @@ from shardwright.model.security_steps import (
     LoadCertificate,
     RenewLogin,
     RetirePassword,
+    Revocation,
     SetUsers,
     SwapPassword,
     UsePassword,
@@ -315,6 +316,7 @@ Step = (
     | RenewLogin
     | SetUsers
     | LimitUsers
+    | Revocation
     | LoadCertificate
     | ChangeTls
     | Monitor

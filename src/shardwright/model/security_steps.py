@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 
 from shardwright.model.seat import Seat
 
@@ -93,6 +93,50 @@ class RenewLogin:
 
     def __str__(self) -> str:
         return f"log in with the new password on {self.node}"
+
+
+@dataclass(frozen=True, slots=True)
+class SwitchOffUser:
+    """End the login of a `user` that has left `cluster.yml`. Its sessions stay."""
+
+    node: Seat
+    user: str
+
+    def __str__(self) -> str:
+        return f"switch off the user {self.user} on {self.node}"
+
+
+@dataclass(frozen=True, slots=True)
+class CloseSessions:
+    """Close the connections of a `user` that is switched off, except the links of replicas.
+
+    `deletes`: then delete the user. `number`: how many of the connections are those of clients.
+    """
+
+    node: Seat
+    user: str
+    deletes: bool = False
+    number: int = field(default=0, compare=False, repr=False)
+
+    def __str__(self) -> str:
+        return f"close the sessions of the user {self.user} on {self.node}" + (
+            ", and delete it" if self.deletes else ""
+        )
+
+
+@dataclass(frozen=True, slots=True)
+class DropPasswords:
+    """Leave `user` with only the passwords of `cluster.yml`. `number`: how many it loses."""
+
+    node: Seat
+    user: str
+    number: int = field(default=0, compare=False, repr=False)
+
+    def __str__(self) -> str:
+        return f"refuse other passwords of the user {self.user} on {self.node}"
+
+
+Revocation = SwitchOffUser | CloseSessions | DropPasswords
 
 
 @dataclass(frozen=True, slots=True)

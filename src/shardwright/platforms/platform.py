@@ -13,7 +13,7 @@ from shardwright.errors import PlanError
 from shardwright.model.drill import DrillTarget
 from shardwright.model.report import Finding, Report
 from shardwright.model.seat import Seat
-from shardwright.ports import BusProber, Fault, Lock, Supervisor
+from shardwright.ports import BusProber, Fault, Lock, Supervisor, UserRecord
 from shardwright.server.host_drift import HostDrift
 
 
@@ -43,6 +43,10 @@ class Platform(Protocol):
     @property
     def writes_files(self) -> bool:
         """Whether the run updates the files of all servers. A preview answers for the run that it shows."""
+
+    @property
+    def user_record(self) -> UserRecord | None:
+        """Knows which users deploys have written into the members' files; None if this run can't read that."""
 
     def seats(self) -> Iterable[Seat] | None:
         """The seats of the servers; None if `cluster.yml` declares them.

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import hashlib
 from collections.abc import Iterable, Mapping, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 
 from shardwright.engines.acl_roles import grants, is_selector, split_rules
 from shardwright.model.auth_state import DEFAULT, STRANGER
@@ -21,6 +21,8 @@ EVENTS = "notify-keyspace-events"
 ASKED: tuple[Command, ...] = (("ACL", "LIST"), ("CONFIG", "GET", "masteruser", "masterauth", "protected-mode", EVENTS))
 LAST_REFUSALS: Command = ("ACL", "LOG", "32")
 GUARDED: tuple[Command, ...] = (("ACL", "CAT", "admin"), ("ACL", "CAT", "dangerous"))
+SWITCHED_OFF = "0ff0ff00" * 8
+"""A user has this hash from the end of its login until its sessions are closed. Nobody knows a password with this hash."""
 _RECENT_SECONDS = 3600
 _GUARD = "shardwright:guard"
 """The user with which the guard releases a held replica. Only that process knows its password, and deletes it afterwards."""
@@ -36,6 +38,7 @@ class User:
 
     `open`: the user can log in with any password. `rules`: what the user may do, as the server words it.
     `banned`: the user has a `greeting_ban`. It is left out of `rules`, so that nobody copies it or ends it early.
+    `unclosed`: the user has the hash `SWITCHED_OFF`, which is left out of `hashes`.
     """
 
     name: str
@@ -44,6 +47,7 @@ class User:
     rules: str
     hashes: frozenset[str] = field(default=frozenset(), repr=False)
     banned: bool = False
+    unclosed: bool = False
 
     @property
     def administers(self) -> bool:
@@ -180,4 +184,5 @@ def _user(line: str) -> User:
     _, name, *words = line.split(" ")
     rules = " ".join(w for w in words if w[:1] != "#" and w not in {"on", "off", "nopass", "sanitize-payload"})
     hashes = frozenset(w[1:] for w in words if w[:1] == "#")
-    return User(name, "on" in words, "nopass" in words, without_ban(rules), hashes, is_banned(rules))
+    user = User(name, "on" in words, "nopass" in words, without_ban(rules), hashes - {SWITCHED_OFF}, is_banned(rules))
+    return replace(user, unclosed=True) if SWITCHED_OFF in hashes else user

@@ -287,6 +287,11 @@ def acl_set_user(user: str, *rules: str | Secret) -> Command:
     return ("ACL", "SETUSER", user, *rules)
 
 
+def delete_user(user: str) -> Command:
+    """Delete a user. This closes all its connections, also the links of replicas."""
+    return ("ACL", "DELUSER", user)
+
+
 def close_sessions(user: str) -> Command:
     """Close all connections of a user, except the one that sends this."""
     return ("CLIENT", "KILL", "USER", user)

@@ -167,7 +167,7 @@ def limit_commands(security: Security, now: AuthState) -> tuple[Command, ...]:
 
 
 def retire_commands(security: Security, now: AuthState) -> tuple[Command, ...]:
-    """Remove the passwords that are no longer valid. Passwords that `cluster.yml` does not name stay.
+    """Remove the passwords that are no longer valid. Passwords that `cluster.yml` does not name stay for now.
 
     `CONFIG SET requirepass` alone is not enough: if its value stays the same, it does nothing, even if the ACL has
     changed. Protected mode gets the value of the configuration file. It is only off in open clusters, because there it

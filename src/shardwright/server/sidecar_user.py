@@ -21,7 +21,7 @@ from itertools import permutations
 from shardwright.engines.acl_roles import Role, grants
 from shardwright.model.auth_state import SIDECAR
 from shardwright.model.secret import Secret
-from shardwright.server.accounts import hash_of, users_of
+from shardwright.server.accounts import User, hash_of, users_of
 from shardwright.server.users import Users
 from shardwright.spec.model import ClusterSpec, Security
 
@@ -74,13 +74,13 @@ def former_watchers(configuration: str, security: Security) -> set[str]:
     """The users in a deployed file that `cluster.yml` no longer lets in, and that a proxy may log in as."""
     wanted = {user.name for user in (security.default, *security.others, *security.member_users) if user.enabled}
     deployed = users_of(line.encode() for line in configuration.splitlines() if line.startswith("user "))
-    names = set()
-    for user in deployed.values():
-        patterns, commands = grants(user.rules)
-        only_watches = "info" in commands and not patterns and commands.isdisjoint(_NOT_FOR_WATCHERS)
-        if user.active and only_watches and user.name not in wanted:
-            names.add(user.name)
-    return names
+    return {user.name for user in deployed.values() if user.active and only_watches(user) and user.name not in wanted}
+
+
+def only_watches(user: User) -> bool:
+    """Whether the user has the rights of an exporter or a proxy, and can read no key or password."""
+    patterns, commands = grants(user.rules)
+    return "info" in commands and not patterns and commands.isdisjoint(_NOT_FOR_WATCHERS)
 
 
 def commonest_password(passwords: Iterable[Secret]) -> Secret | None:

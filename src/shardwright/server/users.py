@@ -3,7 +3,7 @@
 Words that contain the hash of a password are `Secret`. Passwords themselves are never written, only their hashes.
 
 A user that is turned off keeps its rules on a running server. So its open connections, including links of replicas,
-work until they end by themselves.
+work until they are closed: see `members.security.revocations`.
 """
 
 from __future__ import annotations
@@ -16,7 +16,7 @@ from shardwright.engines.acl_roles import DISPENSABLE, Role, grants, names_datab
 from shardwright.model.auth_state import DEFAULT, MEMBER_PREFIX, SIDECAR, STAND_IN, STRANGER
 from shardwright.model.secret import Secret
 from shardwright.model.wire import Command
-from shardwright.server.accounts import User, hash_of, hashes_of, retired_hashes
+from shardwright.server.accounts import SWITCHED_OFF, User, hash_of, hashes_of, retired_hashes
 from shardwright.server.commands import FLUSH_ALL, acl_set_user
 from shardwright.server.known_rules import KnownRules
 from shardwright.server.stranger_user import admitting_rule, bars_own_sentinels, stranger_lines
@@ -61,7 +61,7 @@ def to_limit(found: Users, security: Security) -> frozenset[str]:
         # No client has these users, and `cluster.yml` has no field to retire their passwords.
         if user.name in found and found[user.name].hashes - {*hashes_of(user)}:
             names.add(user.name)
-    names.update(name for name in _former_members(security, found) if found[name].active)
+    names.update(name for name in former_members(security, found) if found[name].active)
     default, wanted = found[DEFAULT], security.default
     if is_limited(security) and (
         _exceeds(default, wanted) or (wanted.enabled and not (default.active and _has_rules(default, wanted)))
@@ -109,11 +109,11 @@ def set_commands(security: Security, names: Collection[str], *, is_open: bool = 
 
 def limit_commands(security: Security, names: Collection[str]) -> tuple[Command, ...]:
     """Take from users what `cluster.yml` does not give them."""
-    commands = [acl_set_user(name, "off", "resetpass") for name in _former_members(security, names)]
+    commands = [acl_set_user(name, "off", "resetpass") for name in former_members(security, names)]
     return (*commands, *(_limit(user) for user in _named(security, names)))
 
 
-def _former_members(security: Security, names: Collection[str]) -> list[str]:
+def former_members(security: Security, names: Collection[str]) -> list[str]:
     """Return the members' users that are out of use, as after a restore into another namespace."""
     if not security.identity:
         names = {STAND_IN, STRANGER, SIDECAR}.intersection(names)  # it is unknown which others the members use
@@ -123,6 +123,11 @@ def _former_members(security: Security, names: Collection[str]) -> list[str]:
     if security.sidecar is not None or not security.ends_sidecar:  # proxies without their login route no client
         current.add(SIDECAR)
     return sorted(name for name in names if name.startswith(MEMBER_PREFIX) and name not in current)
+
+
+def switch_off(name: str) -> Command:
+    """End the login of a user. The mark lets any later run know that its sessions are still to be closed."""
+    return acl_set_user(name, "off", "resetpass", f"#{SWITCHED_OFF}")
 
 
 def flush_despite_denial(user: str) -> tuple[Command, ...]:
@@ -181,7 +186,7 @@ def _named(security: Security, names: Collection[str]) -> Iterator[UserSpec]:
 
 def _limit(user: UserSpec) -> Command:
     if not user.enabled:
-        return acl_set_user(user.name, "off", "resetpass")
+        return switch_off(user.name)
     if user.name == DEFAULT:
         return acl_set_user(user.name, "on", *_ANEW, *user.rules)
     if user.name.startswith(MEMBER_PREFIX):

@@ -119,6 +119,8 @@ class Site:
         consents = ["shortens-durability"] if verb == "deploy" else []
         if verb == "deploy" and self.commit.size and self.platform != "loopback":  # there are only three machines
             consents.append("ends-fault-tolerance")
+        if verb in ("deploy", "apply"):
+            consents.append("locks-out-clients")  # a revert drops the password that clients never had
         if self.mode == "standalone" and verb in ("deploy", "restart", "reboot"):
             consents.append("restarts-without-replica")
         return consents

@@ -96,6 +96,8 @@ def user(spec, random):
     if spec.users[name] == "none":
         return {path: None}
     chance = random.random()
+    if chance < 0.15:
+        return {path: None}
     if chance < 0.3:
         return {path: None, f"{path}.role": "none"}
     if chance < 0.6 and name == "shop":

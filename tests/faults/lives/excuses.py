@@ -17,10 +17,10 @@ EXCUSES = {
     "only-snapshots": Excuse(LOSSES, "with snapshots (RDB) only, all writes since the last snapshot"),
     "no-persistence": Excuse(LOSSES, "without persistence, all keys"),
     "unseen-servers": Excuse(DEPLOYING, "A preview can't check servers that are stopped or unreachable"),
-    "used-spare": Excuse("docs/operate/growing.md", "The deploy then does everything else, and ends by asking"),
     "unread-nodes": Excuse("docs/operate/growing.md", "pods are added, and the run may not read nodes"),
+    "last-step": Excuse("docs/operate/growing.md", "The deploy then does everything else, and ends by asking"),
     "replicas-stay": Excuse("docs/operate/growing.md", "A plain deploy does not swap running replicas to repair that"),
-    "users-stay": Excuse(DEPLOYING, "stay valid until you retire them"),
+    "linked-user": Excuse("docs/operate/users.md", "A replica keeps the link that it has"),
     "replaced-password": Excuse("docs/kubernetes/helm.md", "refuse the old one a day later"),
     "two-passwords": Excuse("docs/operate/users.md", "`CONFIG GET requirepass` may show the old one"),
     "set-by-hand": Excuse("docs/operate/rolling.md", "is not replicated, and a restart undoes it"),
@@ -55,6 +55,3 @@ RISKS_ON_THREE_NODES = RISKS_IN_PODS | {
     # With four shards, one node has half of the primaries.
     "host-loss-fatal": lambda spec: spec.sharded and (not spec.replicas or spec.shards == 4),
 }
-
-OF_FORMER_LOGINS = ("user-kept", "user-unnamed", "users-differ", "password-unnamed")
-"""The warnings about a user or password that an earlier commit had."""

@@ -18,7 +18,7 @@ from urllib.parse import unquote, urlsplit
 
 from tests.faults.checker import Unsettled
 from tests.faults.history import slot_of
-from tests.faults.lives.excuses import EXCUSES, OF_FORMER_LOGINS
+from tests.faults.lives.excuses import EXCUSES
 from tests.faults.lives.servers import UNREACHED
 from tests.faults.lives.site import FILE, SENTINEL_OFFSET, Call
 from tests.faults.lives.survival import CONSENT, survived
@@ -29,6 +29,7 @@ CATCH_UP = 30
 OF_THE_ROLE = ("replicaof", "slaveof")
 """Settings in which a primary differs from its replicas."""
 ONLY_WITH_TLS = ("tls-auth-clients", "tls-ca-cert-file", "tls-cert-file", "tls-key-file")
+LAST_CONSENTS = {"disconnects-clients", "locks-out-clients"}
 SIDECAR, STRANGER = "shardwright:member:sidecar", "shardwright:member:stranger"
 MEMBER_ID = re.compile(r"shardwright:member:replication:([\w-]+\.[0-9a-f]{12})\b")
 
@@ -64,7 +65,8 @@ class Judge:
     def __init__(self, servers, application):
         self.site, self.servers, self.application = servers.site, servers, application
         self.excused, self.warnings = Counter(), {}
-        self.set_by_hand, self._logins, self._has_lost_a_primary = {}, set(), False
+        self.set_by_hand, self._has_lost_a_primary = {}, False
+        self._former_logins = set()
         self._first_servers = self.site.servers(servers.specs[0])
         self._is_single = False
         self._unretired = set()
@@ -81,7 +83,7 @@ class Judge:
 
     def run(self, call):
         """Run a call that may fail, but must neither crash nor hang."""
-        self._logins |= _logins_of(call.spec)
+        self._former_logins |= _logins_of(call.spec)
         try:
             outcome = self.site.run(call)
         except TimeoutError as error:
@@ -108,8 +110,6 @@ class Judge:
         for row in rows:
             if row["name"] in self.set_by_hand and not call.spec.get(f"settings.{row['name']}"):
                 self.excuse("set-by-hand")
-            elif row["code"] in OF_FORMER_LOGINS and self._logins - _logins_of(call.spec):
-                self.excuse("users-stay")
             else:
                 raise Fault(f"drift[{row['code']}]", json.dumps(row))
 
@@ -128,7 +128,7 @@ class Judge:
         is_whole = is_calm and all_ran
         # What a preview can't see may hide a refusal, but is no reason for one. After a fault, the servers still change.
         refuses_alone = is_calm and preview.exit != 0 and run.exit == 0
-        asks_at_the_end = run.consents == {"disconnects-clients"} and "spare" in run.error
+        asks_at_the_end = bool(run.consents) and run.consents <= LAST_CONSENTS and "all else is done" in run.error
         if (preview.exit, preview.consents) != (run.exit, run.consents):
             if is_whole or refuses_alone:
                 text = f"the preview exits with {preview.exit}, the run with {run.exit}: {run.error or preview.error}"
@@ -139,7 +139,7 @@ class Judge:
         if run.exit != 0 and _differences(before, self.picture()):
             if is_whole and not asks_at_the_end:
                 self.check_unchanged(before, tagged("refusal-changes", run.consents or run.codes), run.error)
-            self.excuse("used-spare" if asks_at_the_end else "unseen-servers")
+            self.excuse("last-step" if asks_at_the_end else "unseen-servers")
         if run.exit == 0:
             self._check_restarts(before, preview, is_whole=is_whole)
 
@@ -275,6 +275,17 @@ class Judge:
                         )
             if spec.password() and self._accepts(place, spec, ("default", "")):
                 raise Fault("wrong-login", f"{place.name} needs no password")
+        if not spec.password() and not spec.users:
+            return  # an open server takes any password
+        for place in (*self._members(), *self.site.sentinels(spec)):
+            for name, password in sorted(self._former_logins - _logins_of(spec)):
+                # The reconciler keeps a replaced password for a day. Open Sentinels take any.
+                may_stay = (
+                    self.site.has("secrets") and spec.users.get(name, "" if name == "default" else "none") != "none"
+                )
+                is_open = name == "default" and (spec.get("sentinel.open") or spec.get("security.open"))
+                if not may_stay and not is_open and self._accepts(place, spec, (name, password)):
+                    raise Fault("wrong-login", f"{place.name} accepts a former login of {name}")
 
     def _accepts(self, place, spec, login):
         try:
@@ -288,8 +299,8 @@ class Judge:
         for text in report["run"]["warnings"]:
             warnings |= dict.fromkeys(re.findall(r"\[([a-z-]+)\]", text) or [text], text)
         for code, text in warnings.items():
-            if code in OF_FORMER_LOGINS and self._logins - _logins_of(spec):
-                self.excuse("users-stay")
+            if code == "user-in-use" and any(f"the user {name} " in text for name in self._linked_users()):
+                self.excuse("linked-user")
             elif code == "newer-files-aside" and self._has_lost_a_primary:
                 self.excuse("writes-aside")
             elif code == "keys-missing" and self.excused["only-snapshots"]:
@@ -334,6 +345,7 @@ class Judge:
     def compare_with_fresh(self, spec):
         """Replace the deployment by a first deploy of its spec, and compare the two. Their members may be others."""
         old, members = self.picture(), {*self._members(), *self.site.sentinels(spec)}
+        linked = self._linked_users()
         self.site.wipe()
         shutil.rmtree(self.site.home / "reports", ignore_errors=True)  # they name the backups of the life
         self.site.note("a fresh deploy of the last spec")
@@ -362,7 +374,7 @@ class Judge:
             if has_several and process.settings.get("requirepass") != fresh_process.settings.get("requirepass"):
                 process.settings["requirepass"] = fresh_process.settings["requirepass"]
                 self.excuse("two-passwords")
-            self._forget_former_logins(spec, process.users, fresh_process.users)
+            self._forget_switched_off(process.users, fresh_process.users, linked)
             # On the fakes, Sentinels have no identity. So only a server that has started without them has this user.
             if not self.site.has("real") and spec.mode == "sentinel":
                 process.users.pop(STRANGER, None)
@@ -394,19 +406,21 @@ class Judge:
                     lines.append(" ".join(word for word in words if word not in replaced))
             files[name] = "\n".join(lines)
 
-    def _forget_former_logins(self, spec, users, fresh_users):
-        """Users and passwords that a commit has only taken out of the file."""
-        must_go = _hashes_in(spec, "retired")
-        for name, rules in [*users.items()]:
-            if name not in fresh_users:
-                if name in self._logins or "off" in rules:
-                    del users[name]
-                    self.excuse("users-stay")
-            elif "off" in rules and "off" in fresh_users[name]:
+    def _linked_users(self):
+        """The users that replicas have logged in as, for the links that they have now."""
+        users = set()
+        for shard in self.servers.shards():
+            with self.servers.open(shard.primary) as server:
+                users.update(re.findall(r" flags=S\b.*? user=(\S+)", server.call("CLIENT", "LIST")))
+        return users
+
+    def _forget_switched_off(self, users, fresh_users, linked):
+        for name in [name for name, rules in users.items() if "off" in rules]:
+            if "off" in fresh_users.get(name, ()):
                 users[name] = fresh_users[name]  # the rights of a user who can't log in have no effect
-            elif extra := {rule for rule in rules if rule.startswith("#")} - {*fresh_users[name]} - must_go:
-                users[name] = [rule for rule in rules if rule not in extra]
-                self.excuse("users-stay")
+            elif name in linked and name not in fresh_users:
+                del users[name]
+                self.excuse("linked-user")
 
 
 def failure(call, outcome):
@@ -419,8 +433,13 @@ def failure(call, outcome):
 
 
 def _logins_of(spec):
-    """The names of its users and secrets."""
-    return {*spec.users, *spec.secrets}
+    """Each user with each password that it may log in with."""
+    owners = {name: f"users.{name}" for name in spec.users} | {"default": "security"}
+    logins = set()
+    for name, path in owners.items():
+        if spec.users.get(name) != "none":
+            logins.update((name, spec.password(f"{path}.{field}")) for field in ("password", "previous"))
+    return {(name, password) for name, password in logins if password}
 
 
 def _hashes_in(spec, *fields):

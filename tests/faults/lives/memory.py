@@ -5,6 +5,7 @@ from __future__ import annotations
 from contextlib import ExitStack, chdir, contextmanager
 from dataclasses import replace
 from functools import partial
+from importlib import import_module
 from types import SimpleNamespace
 from unittest.mock import patch
 
@@ -61,8 +62,9 @@ class Memory(InVirtualTime):
             patches.enter_context(self.ending_hangs())
             patches.enter_context(chdir(folder))
             patches.enter_context(patch.object(recovery, "time", SimpleNamespace(time=self.now)))
-            for module in OPENERS:
-                patches.enter_context(patch(f"{module}.open_session", _opener(self, effects)))
+            # A module that is imported under the patch of another would keep that patch.
+            for module in [*map(import_module, OPENERS)]:
+                patches.enter_context(patch.object(module, "open_session", _opener(self, effects)))
             try:
                 code, stdout, stderr = self.invoke(call, variables)
             except Killed:

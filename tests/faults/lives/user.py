@@ -34,6 +34,7 @@ def implied_consents(words, old, new):
         "restart-loses-keys": is_cache and (is_alone or verb in ("stop", "remove")),
         "shortens-durability": changes("persistence"),
         "disconnects-clients": changes(*logins, "haproxy", "tls") or new.members < new.servers,
+        "locks-out-clients": changes("security", "users"),
         "closes-used-port": changes("tls", "haproxy", "exporter"),
         "drops-last-replica": old.replicas > new.replicas == 0 or swaps_only_replicas,
         CONSENT: changes_shape(old, new) and bool(old.replicas),  # the judge checks whether a survival has ended

@@ -24,7 +24,7 @@ from tests.kit.waiting import wait_for
 pytestmark = [pytest.mark.long, pytest.mark.timeout(1200)]
 
 KEYS = {f"key-{n}": str(n) for n in range(50)}
-ALLOWED = ("--data", "allow=shortens-durability,disconnects-clients,switches-to-valkey")
+ALLOWED = ("--data", "allow=shortens-durability,disconnects-clients,locks-out-clients,switches-to-valkey")
 FILES = r"""find {places} \( -path '*/data/*/*/*' -o -path '/var/lib/*/*/*/*' -o -name '*.log' -o -name '*.nodes.conf' \
     -o -name key-counts.json -o -name '*.named' -o -name server.pid -o -name life -o -name config.sha256 \) -prune -o \
     -printf '%p %y %m %u %g %l\n' -type f -exec sha256sum {{}} + 2>/dev/null"""
@@ -134,18 +134,18 @@ def go_and_return(deployment: Deployment, way: Way) -> None:
         assert f"[{way.final}]" in (done := deployment.deploy({})).err, str(done)
         assert (differences(), {f"{key} {value!r}" for key, value in KEYS.items()} - before) == ([], set())
         return
-    done = come_back(deployment, way, way.says)
+    done = come_back(deployment, way.says)
     assert not (found := differences()), "\n".join(found)
     if not way.refused:
         deployment.kill_half_way(way.steps[0])
-        come_back(deployment, way, "")
+        come_back(deployment, "")
         assert not (found := differences()), "\n".join(["after the killed deploy:", *found])
     if not way.refused or way.stays:
         done = deployment.deploy({})
     assert done.changed_nothing, str(done)
 
 
-def come_back(deployment: Deployment, way: Way, says: str) -> Result:
+def come_back(deployment: Deployment, says: str) -> Result:
     """Deploy the good file, and do what is left to do."""
     done = deployment.deploy({})
     assert says in done.out + done.err, str(done)
@@ -156,9 +156,6 @@ def come_back(deployment: Deployment, way: Way, says: str) -> Result:
         subprocess.run(f"{command}; for port in {ports}; do rm {place}/$port.*; done", shell=True, check=True)
         wait_for(lambda: deployment.deploy({}).code == 0, limit=300)  # Sentinels take a while to miss the others
         done = deployment.deploy({})
-    for step in (*way.detour, {}) if way.detour else ():
-        done = deployment.deploy(step)
-        assert done.code == 0, str(done)
     assert done.code == 0, str(done)
     return done
 

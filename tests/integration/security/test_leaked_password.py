@@ -211,7 +211,7 @@ def test_the_steps_of_the_manual_end_with_a_new_password_for_the_sidecars(tmp_pa
         run(leak, on_page("A password has leaked", "verify"))
         settled = leak.replace(", retired: {env: LEAKED_PASSWORD}", "")
         run(settled + "\n" + on_page("A password has leaked", "role: exporter"), deploy)
-        run(settled + "\n" + on_page("A password has leaked", "role: none"), deploy)
+        run(settled, deploy)
 
         assert [port for port in ports if logs_in(ADDRESS, port, revealed, SIDECAR)] == []
         assert [port for port in ports if logs_in(ADDRESS, port, variables["INTERIM_PASSWORD"], "interim")] == []

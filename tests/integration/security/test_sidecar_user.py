@@ -12,7 +12,7 @@ import redis
 from tests.kit.monitoring.metrics import EXPORTER, scrape
 from tests.kit.monitoring.sidecar_login import SIDECAR, password_in
 from tests.kit.ports import block
-from tests.kit.projects.edits import Edited, reasons
+from tests.kit.projects.edits import DEPLOY, Edited, reasons
 from tests.kit.projects.environments import CANARY, NEXT, logs_in
 from tests.kit.projects.local_cluster import STANDALONE, claimed
 from tests.kit.projects.ways_back import HERE, document, env
@@ -159,7 +159,7 @@ def test_a_host_that_misses_the_question_about_the_password_gets_no_new_one(tmp_
             with monkeypatch.context() as patch:
                 patch.setattr(member_logins, "script_text", lambda _name: "exit 1")
                 assert reasons(edited.attempt(first)) == {"password-untold"}
-            edited.deploy(first)
+            edited.deploy(first, f"{DEPLOY} --allow locks-out-clients")
             assert password_in(script.read_text()) == secret
             assert_scraped(ports[0] + EXPORTERS)
         finally:

@@ -27,7 +27,7 @@ def auth(s: FakeServer, session: Session, argv: list[bytes]) -> Reply:
 
 
 def acl(s: FakeServer, session: Session, argv: list[bytes]) -> Reply:
-    """ACL LIST, WHOAMI, DRYRUN and SETUSER. ACL LOG stays empty."""
+    """ACL LIST, WHOAMI, DRYRUN, SETUSER and DELUSER. ACL LOG stays empty."""
     sub = argv[1].decode("latin-1").lower()
     if sub == "whoami":
         return session.user.encode()
@@ -36,6 +36,8 @@ def acl(s: FakeServer, session: Session, argv: list[bytes]) -> Reply:
     if sub == "list":
         flags = ["sanitize-payload"] if (7, 2) <= s.number < (9, 0) else []
         return [user.line(*flags).encode() for _, user in sorted(s.users.items())]
+    if sub == "deluser":
+        return int(s.users.pop(argv[2].decode(), None) is not None)
     if sub not in ("setuser", "dryrun"):
         return ReplyError(f"ERR unknown subcommand '{argv[1].decode('latin-1')}'. Try ACL HELP.")
     name, *words = (word.decode("utf-8", "replace") for word in argv[2:])

@@ -266,7 +266,7 @@ def _info(s: FakeServer, _session: Session, argv: list[bytes]) -> Reply:
 
 
 def _client(s: FakeServer, session: Session, argv: list[bytes]) -> Reply:
-    """CLIENT PAUSE of writes, UNPAUSE, KILL USER, and LIST TYPE MASTER: the link to the primary, if it is up."""
+    """CLIENT PAUSE of writes, UNPAUSE, KILL USER, LIST, and LIST TYPE MASTER: the link to the primary, if it is up."""
     if argv[1].upper() == b"PAUSE":
         s.paused_until = max(s.paused_until, s.clock.now() + int(argv[2]) / 1000)
         return OK
@@ -274,7 +274,10 @@ def _client(s: FakeServer, session: Session, argv: list[bytes]) -> Reply:
         s.paused_until = 0.0
         return OK
     if [w.upper() for w in argv[1:3]] == [b"KILL", b"USER"]:
-        return _kill_user(s, session, argv[3].decode())
+        return _kill_user(s, session, argv[3].decode(), spares_links=len(argv) > 4)
+    if [w.upper() for w in argv[1:]] == [b"LIST"]:
+        clients = [*(("S", _user_of(feed)) for feed in s.copying.feeds), *(("N", user) for user in s.open_sessions)]
+        return "".join(f"id=3 name= flags={flags} user={user}\n" for flags, user in clients).encode()
     if [w.upper() for w in argv[1:]] != [b"LIST", b"TYPE", b"MASTER"]:
         return SYNTAX
     link = s.copying.link
@@ -284,14 +287,19 @@ def _client(s: FakeServer, session: Session, argv: list[bytes]) -> Reply:
     return f"id=3 addr={s.peers[s.myself.primary_id or ''].at[0]} age={age} idle=0 flags=M db=0\n".encode()
 
 
-def _kill_user(s: FakeServer, session: Session, user: str) -> Reply:
+def _kill_user(s: FakeServer, session: Session, user: str, *, spares_links: bool) -> Reply:
     """Close the connections of a user, but not this one. The reply counts only those of replicas."""
     s.kills[user] = s.kills.get(user, 0) + 1
     session.kills_seen = s.kills.get(session.user, 0)
-    feeds = [feed for feed in s.copying.feeds if (feed.replica.settings["masteruser"] or "default") == user]
+    feeds = [feed for feed in s.copying.feeds if _user_of(feed) == user and not spares_links]
+    s.open_sessions = [other for other in s.open_sessions if other != user]
     for feed in feeds:
         replication.close(feed)
     return len(feeds)
+
+
+def _user_of(feed) -> str:
+    return feed.replica.settings["masteruser"] or "default"
 
 
 def _time(s: FakeServer, _session: Session, _argv: list[bytes]) -> Reply:

@@ -206,6 +206,7 @@ class FakeServer(DataFiles):
         self.arriving = 0
         self.rewriting_until = self.paused_until = 0.0
         self.kills: dict[str, int] = {}
+        self.open_sessions: list[str] = []  # the user of each connection that a test pretends to hold
 
     def start(self) -> None:
         """Start the process. It listens immediately."""

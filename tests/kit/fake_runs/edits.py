@@ -187,6 +187,7 @@ _IN_WAVES = {"hosts": hosts(6, 1), "max_unavailable": 2}
 IN_ALL_MODES = {
     "user of an application": Edit(change=users("app")),
     "user turned off": Edit(users("app"), {"users": {"app": {"role": "none"}}}),
+    "user removed": Edit(users("app"), {"users": {}}),
     "new certificates": _new_certificates("first", "renewed"),
     "new CA trusted": _new_certificates("renewed", "both CAs"),
     "new CA used": _new_certificates("both CAs", "of the new CA"),

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from abc import ABC, abstractmethod
 from collections import defaultdict
 from dataclasses import replace
@@ -59,6 +60,7 @@ class Hosts(ABC):
         self.marked: set[Seat] = set()
         self.limits: dict[Seat, int] = {}
         self.is_surveyed = False
+        self.written_users: set[str] = set()
         self.boots: dict[str, int] = {}
         self.notes: dict[str, Note] = {}
 
@@ -94,6 +96,7 @@ class Hosts(ABC):
         return [process for seat, process in self.processes.items() if seat.host == host]
 
     def write(self, seat: Seat, text: str) -> None:
+        self.written_users |= users_in_file(self.files.get(seat, ""))
         self.files[seat] = text
         self.named[seat] |= {*_directives(text), *added_settings(text)}
 
@@ -211,6 +214,11 @@ def with_newer_file(text: str, server: DataFiles) -> str:
     if not (SWITCHING in text or (lines["appendonly"] == "no" and lines.get("save"))):
         return text
     return text + ("appendonly no\n" if snapshot and int(snapshot.written) > int(aof.written) else "appendonly yes\n")
+
+
+def users_in_file(text: str) -> set[str]:
+    """Those of `cluster.yml`, without `default`."""
+    return {*re.findall(r"^user (?!default |shardwright:member:)(\S+)", text, re.MULTILINE)}
 
 
 def _directives(text: str) -> set[str]:

@@ -15,8 +15,8 @@ from types import SimpleNamespace
 from unittest.mock import patch
 
 from tests.kit.fake_cluster.transport import Killed
-from tests.kit.fake_cluster.users import digest, users_in
-from tests.kit.fake_runs.edits import FORMER_PROGRAMS, NEW, NODE_TIMEOUT, VERBS, Edit, Fields
+from tests.kit.fake_cluster.users import users_in
+from tests.kit.fake_runs.edits import FORMER_PROGRAMS, NODE_TIMEOUT, VERBS, Edit, Fields
 from tests.kit.fake_runs.effects import Effects, Way
 from tests.kit.fake_runs.site import RESTART_SECONDS, FakeSession
 
@@ -33,7 +33,7 @@ SERVED_LIMIT = 1.5 * NODE_TIMEOUT + 30
 REBOOT_SECONDS = 3 * NODE_TIMEOUT
 DEPLOY, START = Request(Command.DEPLOY), Request(Command.START)
 UNDONE_BY = {Command.STOP: START, Command.REMOVE: DEPLOY}
-CONSENTS = frozenset({HazardKind.SHORTENS_DURABILITY, HazardKind.STOPS_SERVERS})
+CONSENTS = frozenset({HazardKind.SHORTENS_DURABILITY, HazardKind.STOPS_SERVERS, HazardKind.LOCKS_OUT_CLIENTS})
 
 
 class Crash(StrEnum):
@@ -220,12 +220,14 @@ class Trial(ABC):
             yield "other certificates"
         if not certificates and (seat.host, session.site.blueprints[seat.host].certificate) in self.hosts.other_files:
             yield "an unused key"
-        # A run removes only the users and passwords that its file names.
-        for name, wanted in users_in(text).items():
+        wanted_users = users_in(text)
+        for name, wanted in wanted_users.items():
             user = process.users[name]
-            unnamed = {digest(NEW)} - wanted.hashes.keys() if self.case.reverted else set()
             rest = replace(user, hashes=wanted.hashes, rules=user.rules if user.active else wanted.rules)
-            if user.hashes.keys() - unnamed != wanted.hashes.keys() or rest.line() != wanted.line():
+            if user.hashes.keys() != wanted.hashes.keys() or rest.line() != wanted.line():
+                yield user.line()
+        for name, user in process.users.items():
+            if name not in wanted_users and user.active and not name.startswith("shardwright:member:"):
                 yield user.line()
 
     def _require_service(self, moment: str, seconds: float = SERVED_LIMIT) -> None:

@@ -13,6 +13,7 @@ from tests.kit.fake_runs.access import FakeAccess, HostsInTurn, is_alone
 from tests.kit.fake_runs.bus_switch import follow_bus, renew_bus
 from tests.kit.fake_runs.effects import CountedTransport, Effects
 from tests.kit.fake_runs.hosts import Hosts
+from tests.kit.fake_runs.user_record import FakeUserRecord
 from tests.kit.fake_sentinels.sentinel import Sentinel
 
 from shardwright.app.clients.members import has_spares
@@ -317,6 +318,8 @@ class FakeSession(Session):
         )
         brings_files = request.command in (Command.DEPLOY, Command.PLAN)
         platform = HostsPlatform(_no_socket, prober=hosts.prober, supervisor=site, brings_files=brings_files)
+        if site is not None:
+            platform = replace(platform, user_record=FakeUserRecord(hosts))
         super().__init__(environment, platform, request, warn=len, records=False, installed=site, run_id="run")
         self.hosts, self.effects = hosts, effects
         if site is not None:

@@ -173,11 +173,20 @@ class Process:
         self.users.setdefault(name, User(name)).change(rules)
         return "OK"
 
+    def do_acl_deluser(self, _client: Connection, name: str) -> object:
+        for connection in self._clients("USER", name):
+            connection.close()
+        return int(self.users.pop(name, None) is not None)
+
     def do_acl_dryrun(self, _client: Connection, name: str, *words: str) -> object:
         return "OK" if self.users[name].may(words) else f"User {name} has no permissions"
 
-    def do_client_list(self, _client: Connection, *filters: str) -> object:
-        return "".join(f"id=1 name={one.name} flags=N user={one.user}\n" for one in self._clients(*filters))
+    def do_client_list(self, client: Connection, *filters: str) -> object:
+        lines = []
+        for one in self._clients(*filters) if filters else self.connections:
+            command = "client|list" if one is client else "ping"
+            lines.append(f"id=1 name={one.name} flags=N cmd={command} user={one.user}\n")
+        return "".join(lines)
 
     def do_client_kill(self, client: Connection, *filters: str) -> object:
         others = [one for one in self._clients(*filters) if one is not client]
@@ -185,9 +194,9 @@ class Process:
             other.close()
         return len(others)
 
-    def _clients(self, by: str = "TYPE", value: str = "normal") -> list[Connection]:
+    def _clients(self, by: str = "TYPE", value: str = "normal", *more: str) -> list[Connection]:
         if by == "USER":
-            return [one for one in self.connections if one.user == value]
+            return [one for one in (self._clients(*more) if more else self.connections) if one.user == value]
         return [one for one in self.connections if value == ("pubsub" if one.is_subscribed else "normal")]
 
     def do_info(self, _client: Connection, *sections: str) -> object:

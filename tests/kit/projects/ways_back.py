@@ -26,7 +26,6 @@ class Way:
         good: how the good file differs from that of its table.
         refused: the code with which a deploy refuses each step; empty if it carries them out.
         final: the code with which a deploy then refuses the good file, if there is no way back.
-        detour: files that must be deployed after the steps, because the good one alone can't undo them.
         says: the code with which a deploy of the good file tells that something is left to do.
         stays: a pattern for what stays: on purpose, or without effect until the next restart.
     """
@@ -35,7 +34,6 @@ class Way:
     good: Fields = field(default_factory=dict)
     refused: str = ""
     final: str = ""
-    detour: tuple[Fields, ...] = ()
     says: str = ""
     stays: str = ""
 
@@ -205,9 +203,8 @@ _ROTATION = way(
     _passwords(password=(command, "C"), previous=(command, "B"), retired=(command, "E")),
     _passwords(password=(command, "B"), previous=(command, "C"), retired=(command, "D")),
     _passwords(password=(env, "C"), previous=(env, "B"), retired=(env, "E")),
+    _passwords(previous=(env, "C"), retired=(env, "B")),
     good=_SHOP,
-    detour=(_passwords(previous=(env, "C"), retired=(env, "B")), _passwords(retired=(env, "C"))),
-    says="password-unnamed",
 )
 OF_A_CLUSTER = {
     "name": values("name", "one", "two", refused="port-of-another-cluster"),
@@ -248,9 +245,6 @@ OF_A_CLUSTER = {
         "users.shop",
         {"role": "app", "password": env("B"), "keys": ["a:*"], "channels": ["a"], "rules": ["-del"]},
         {"role": "readonly", "password": env("B"), "keys": ["b:*"], "channels": ["b"], "rules": ["-set"]},
-        detour=({"users.shop": {"role": "none"}},),
-        says="user-kept",
-        stays=" user shop off ",
     ),
     "adopted users": values(
         "users.shop",
@@ -259,9 +253,6 @@ OF_A_CLUSTER = {
             for source in (env, file, command)
             for name, acl in (("HASH_1", "~a:* +@read (~b +set)"), ("HASH_2", "~b:* +get"))
         ),
-        detour=({"users.shop": {"role": "none"}},),
-        says="user-kept",
-        stays=" user shop off ",
     ),
     "passwords": _ROTATION,
     "exporter": values(
@@ -311,7 +302,7 @@ OF_SENTINELS = {
         "sentinel.count", 5, 7, good={"hosts.0.instances": 7, "replicas": 6}, says="servers-unnamed", stays=_THEIR_DATA
     ),
     "port of Sentinels": values("sentinel.port", 5, 10_000, refused="sentinel-port-changed"),
-    "open": values("sentinel.open", True, good=_CLOSED, stays=r"user shardwright:member:operator off ~"),
+    "open": values("sentinel.open", True, good=_CLOSED),
     "primary_name": values("sentinel.primary_name", "one", "two", refused="primary-renamed"),
     "haproxy": values(
         "haproxy",

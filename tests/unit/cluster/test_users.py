@@ -92,7 +92,7 @@ def test_a_removed_user_may_be_gone_from_the_servers_that_restarted() -> None:
     state = merge_views(observation(VERSION, "formed"))
     kept, gone = (read_accounts(replies(CLOSED, *more, auth="secret")) for more in (["user a off ~* +get"], []))
     told = {seat: kept if n else gone for n, seat in enumerate(state.nodes)}
-    assert [f.code for f in users(topology(VERSION), state, told, Security(), unlike=())] == ["user-kept"]  # type: ignore[arg-type]
+    assert [f.code for f in users(topology(VERSION), state, told, Security(), unlike=())] == []  # type: ignore[arg-type]
 
 
 @pytest.mark.parametrize(

@@ -18,6 +18,7 @@ from shardwright.spec.model import Security, UserSpec
 HASHES = {word: hashlib.sha256(word.encode()).hexdigest() for word in ("main", "new", "old", "older")}
 MAIN, NEW, OLD, OLDER = map(Secret, HASHES)
 ANEW = "resetkeys resetchannels -@all clearselectors"
+OFF = f"off resetpass #{'0ff0ff00' * 8}"
 DEFAULT = "default on #main ~* &* +@all"
 APP = UserSpec("app", Role.APP, NEW, rules=("~app:*", "+get"))
 MEMBER = "shardwright:member:replication:here"
@@ -80,9 +81,9 @@ SET_APP = f"app on {ANEW} ~app:* +get #new"
         ),
         (UserSpec("app", Role.NONE), "app off ~* +get", [], []),
         (UserSpec("app", Role.NONE), "other off", ["app off"], []),
-        (UserSpec("app", Role.NONE), "app on ~* +get", [], ["app off resetpass"]),
-        (UserSpec("app", Role.NONE), "app off #old ~* +get", [], ["app off resetpass"]),
-        (UserSpec("app", Role.NONE), "app off nopass ~* +get", [], ["app off resetpass"]),
+        (UserSpec("app", Role.NONE), "app on ~* +get", [], [f"app {OFF}"]),
+        (UserSpec("app", Role.NONE), "app off #old ~* +get", [], [f"app {OFF}"]),
+        (UserSpec("app", Role.NONE), "app off nopass ~* +get", [], [f"app {OFF}"]),
     ],
 )
 def test_a_named_user(wanted, found, given, taken):
@@ -105,7 +106,7 @@ LIMIT_DEFAULT = f"default on {ANEW} ~* +get"
         (security(READER), DEFAULT, [], [LIMIT_DEFAULT]),
         (security(READER), "default off #main ~* +get", [], [LIMIT_DEFAULT]),
         (security(READER), "default on nopass ~* +@all", [], [LIMIT_DEFAULT, "CONFIG SET protected-mode yes"]),
-        (security(UserSpec("default", Role.NONE)), DEFAULT, [], ["default off resetpass"]),
+        (security(UserSpec("default", Role.NONE)), DEFAULT, [], [f"default {OFF}"]),
         (security(APP), "default off", [SET_APP, f"default on {ANEW} ~* &* +@all #main"], []),
     ],
 )

@@ -426,6 +426,8 @@ class Deploy:
         self.session.announcements.replaced.read_files(self.session.environment.servers, self.session.platform)
         with self.session.context() as context:
             assert context.rotation is not None
+            if record := self.session.platform.user_record:
+                record.note([user.name for user in context.security.others])
             context.rotation.before_use = cache(partial(self._accept_logins, context.rotation))
             self.session.mode.admit_passwords(context, self.rewritten)
             # Files that wait for a switch of the bus get the new login too late.

@@ -74,7 +74,9 @@ def announced(hosts: RunHosts, places: Sequence[PlaceForecast]) -> list[PlaceFor
         lines = [*catch_up_lines(host), *(str(step) for step in steps if step.node.host == host.spec.name)]
         running = () if host.locked_out else place.running
         stages = place.stages | {DeployStage.CONFIGURE} if lines else place.stages
-        forecasts.append(replace(place, changes=(*lines, *place.changes), running=running, stages=stages))
+        caught_up = tuple(step.node for step in steps if step.node.host == host.spec.name)
+        changes = (*lines, *place.changes)
+        forecasts.append(replace(place, changes=changes, running=running, stages=stages, caught_up=caught_up))
     return forecasts
 
 

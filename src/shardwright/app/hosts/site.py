@@ -92,6 +92,7 @@ from shardwright.platforms.hosts.control.prove_firewall import prove_firewall
 from shardwright.platforms.hosts.control.supervisor import HostsSupervisor, ObservedHost
 from shardwright.platforms.hosts.control.try_guards import try_guards
 from shardwright.platforms.hosts.control.unreachable_hosts import OneLoginTry
+from shardwright.platforms.hosts.control.user_record import HostUserRecord
 from shardwright.platforms.hosts.firewall.changes import needs_closing, needs_proof
 from shardwright.platforms.hosts.firewall.wanted import needed_ports
 from shardwright.platforms.hosts.platform import HostsPlatform
@@ -242,6 +243,7 @@ class HostSite(RunHosts, FiltersBus, KeepsDisks, KeepsLook, OffersRoll, StartsSe
             breaks=self._fault,
             guards=partial(try_guards, spec, environment.addresses, self._shell),
             records_keys=partial(write_key_record, spec, self._shell),
+            user_record=HostUserRecord(self._shell, lambda: self.included),
             connections=connections,
         )
         session = new_session(environment, self.platform)

@@ -11,12 +11,22 @@ from shardwright.members.replaced.replaced_rights import rights_change
 from shardwright.model.auth_state import DEFAULT
 from shardwright.model.plan import Restart
 from shardwright.model.seat import Seat
-from shardwright.model.security_steps import AdmitPassword, LimitUsers, RetirePassword, SetUsers, SwapPassword
+from shardwright.model.security_steps import (
+    AdmitPassword,
+    CloseSessions,
+    DropPasswords,
+    LimitUsers,
+    RetirePassword,
+    Revocation,
+    SetUsers,
+    SwapPassword,
+    SwitchOffUser,
+)
 from shardwright.model.spec_change import AT_ONCE, Action, SpecChange
 from shardwright.server.accounts import hashes_of, retired_hashes
 from shardwright.spec.model import Security, UserSpec
 
-LoginStep = AdmitPassword | RetirePassword | SwapPassword | SetUsers | LimitUsers
+LoginStep = AdmitPassword | RetirePassword | SwapPassword | SetUsers | LimitUsers | Revocation
 _NEW = "the new password is accepted"
 _RETIRED = "the old password is refused"
 _FIRST = SpecChange(Action.ADD, "security.password", note="clients without a password are refused")
@@ -65,6 +75,14 @@ def _changes(step: LoginStep, declared: Mapping[str, UserSpec], server: LiveServ
     elif isinstance(step, SwapPassword):
         for name in filter(declared.__contains__, step.users):
             yield _password(name, "the retired password is replaced, and its connections are closed")
+    elif isinstance(step, SwitchOffUser):
+        yield SpecChange(Action.REMOVE, f"users.{step.user}", note="can no longer log in")
+    elif isinstance(step, CloseSessions):
+        if step.number:
+            yield SpecChange(Action.REMOVE, f"users.{step.user}", note="its open connections are closed")
+    elif isinstance(step, DropPasswords):
+        if step.number:
+            yield _password(step.user, "passwords that are not in cluster.yml are refused")
     else:
         for name in filter(declared.__contains__, step.users):  # the others are those of the members themselves
             yield from _user_changes(declared[name], server)

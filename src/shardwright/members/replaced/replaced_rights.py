@@ -1,6 +1,6 @@
 """Warns of the users and rights that somebody has changed with ACL SETUSER, and that a plan would reset. Pure.
 
-Passwords are not compared here: a deploy keeps those that it does not know, and `verify` reports them.
+Passwords are not compared here: a deploy asks for a consent before it drops one that it does not know.
 """
 
 from __future__ import annotations

@@ -34,15 +34,7 @@ def standing_findings(standings: Mapping[Seat, AuthState], *, stale_files: bool 
                 text,
                 "run a deploy: it requires a password once the cluster is healthy",
             )
-        if standing.unnamed:
-            text = f"{name} accepts {standing.unnamed} passwords that are not in cluster.yml"
-            hint = "if one of them is an old password, write it as security.retired, and deploy: the servers then refuse it"
-            yield Finding("password-unnamed", Severity.WARNING, name, text, hint)
-        for user in sorted(standing.unnamed_of):
-            text = f"{name} accepts passwords of the user {user} that are not in cluster.yml"
-            field = f"users.{user}.retired"
-            hint = f"if one of them is an old password, write it as {field}, and deploy: the servers then refuse it"
-            yield Finding("password-unnamed", Severity.WARNING, name, text, hint)
+        yield from unnamed_findings({seat: standing})
         # That follows any restart with a newer engine, and takes nothing from clients. So it must not stop a reboot.
         if behind := sorted(standing.behind_role):
             text = (
@@ -57,6 +49,18 @@ def standing_findings(standings: Mapping[Seat, AuthState], *, stale_files: bool 
         yield Finding(
             "password-files", Severity.WARNING, "files", text, f"shardwright deploy {ENVIRONMENT}  writes them"
         )
+
+
+def unnamed_findings(standings: Mapping[Seat, AuthState]) -> Iterator[Finding]:
+    """The passwords that servers accept for users of `cluster.yml`, and that the file lacks."""
+    hint = "run a deploy: it asks for the consent locks-out-clients, and removes them"
+    for seat, standing in standings.items():
+        if standing.unnamed:
+            text = f"{seat.name} accepts {standing.unnamed} passwords that are not in cluster.yml"
+            yield Finding("password-unnamed", Severity.WARNING, seat.name, text, hint)
+        for user in sorted(standing.unnamed_of):
+            text = f"{seat.name} accepts passwords of the user {user} that are not in cluster.yml"
+            yield Finding("password-unnamed", Severity.WARNING, seat.name, text, hint)
 
 
 def retired_findings(seats: Collection[Seat], tried: Tried, field: str) -> Iterator[Finding]:

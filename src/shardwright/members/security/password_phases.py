@@ -96,7 +96,7 @@ def can_use_later(standings: Standings) -> bool:
 def retire_phase(standings: Standings, valid: frozenset[Credential], *, ends_restore: bool = False) -> Phase | None:
     """Remove passwords that are not in `valid`, and those that CONFIG REWRITE would bring back.
 
-    Passwords that `cluster.yml` does not know stay, because someone may use them. They are only reported.
+    Passwords that `cluster.yml` does not know need a consent, because someone may use them: see `revocations`.
     """
     steps = tuple(
         RetirePassword(seat, closing=standing.open, ends_restore=ends_restore)

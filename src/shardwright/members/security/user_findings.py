@@ -16,7 +16,7 @@ from operator import or_
 from shardwright.engines.acl_roles import Role, grants
 from shardwright.members.security.refused_commands import refused_commands
 from shardwright.members.security.wide_rights import function_writers
-from shardwright.model.auth_state import DEFAULT, SIDECAR, STAND_IN, identity_in
+from shardwright.model.auth_state import DEFAULT, MEMBER_PREFIX, identity_in
 from shardwright.model.endpoint import host_port
 from shardwright.model.option_words import ENVIRONMENT
 from shardwright.model.report import Finding, Severity
@@ -50,7 +50,7 @@ def user_findings(
     yield from _differing(told, security)
     named = {DEFAULT, *(user.name for user in (*security.users, *security.member_users))}
     yield from administrators(told, named)
-    yield from _further(told, named)
+    yield from further_users(told, named)
     yield from function_writers(security)
     yield from refused_commands(told, security)
 
@@ -158,19 +158,20 @@ def administrators(told: Told, named: Collection[str], noun: str = "node") -> It
         yield Finding(code, severity, name, message, f"if nobody needs it: ACL DELUSER {name} on every {noun}")
 
 
-def _further(told: Told, named: Collection[str]) -> Iterator[Finding]:
-    """Other users that `cluster.yml` does not name."""
-    found = Counter(
-        user.name
-        for accounts in told.values()
-        for user in accounts.users.values()
-        if user.name not in (*named, STAND_IN, SIDECAR) and not user.administers  # a deploy turns those off
-    )
+def further_users(told: Told, named: Collection[str], noun: str = "node") -> Iterator[Finding]:
+    """Other users that can log in, and that `cluster.yml` does not name. A deploy turns off those of the members."""
+    found: Counter[str] = Counter()
+    for accounts in told.values():
+        for name, user in accounts.users.items():
+            if name not in named and not name.startswith(MEMBER_PREFIX) and user.active and not user.administers:
+                found[name] += 1
     for name, number in sorted(found.items()):
-        message = (
-            f"{number} of {len(told)} nodes have the user {name}, which is not in cluster.yml; a restart removes it"
+        message = f"{number} of {len(told)} {noun}s have the user {name}, which is not in cluster.yml"
+        hint = (
+            "to keep it, add it under users in cluster.yml. A deploy removes it if an earlier deploy has added it; "
+            f"otherwise run ACL DELUSER {name} on every {noun}"
         )
-        yield Finding("user-kept", Severity.INFO, name, message, "to keep it, add it under users in cluster.yml")
+        yield Finding("user-kept", Severity.INFO, name, message, hint)
 
 
 def exposed(name: str, addresses: Mapping[Seat, tuple[str, int]], told: Told) -> Iterator[Finding]:

@@ -13,7 +13,7 @@ from shardwright.model.option_words import ENVIRONMENT
 from shardwright.model.report import Finding, Report
 from shardwright.model.seat import Seat
 from shardwright.platforms.hosts.state.host_findings import HostSummary, LeftOut, host_findings
-from shardwright.ports import BusProber, Fault, Lock, Shell, Supervisor
+from shardwright.ports import BusProber, Fault, Lock, Shell, Supervisor, UserRecord
 from shardwright.server.fork_memory import fork_findings
 from shardwright.server.host_drift import HostDrift
 
@@ -43,6 +43,7 @@ class HostsPlatform:
         guards: lets the guards connect to servers with TLS; None if this run does not log in to the hosts.
         records_keys: writes the record of keys to the named hosts; None if this run does not log in to them.
         open_shell: logs in for a run without a site, which rarely needs to; None if it can't.
+        user_record: see `Platform.user_record`.
     """
 
     connect: Connect | None = None
@@ -58,6 +59,7 @@ class HostsPlatform:
     guards: Callable[[Collection[Seat]], Iterable[Finding]] | None = None
     records_keys: Callable[[Collection[str], str], Iterable[str]] | None = None
     open_shell: Callable[[], AbstractContextManager[Shell]] | None = None
+    user_record: UserRecord | None = None
 
     @property
     def left_out(self) -> tuple[str, ...]:

@@ -54,7 +54,7 @@ from shardwright.model.security_steps import (
     UsePassword,
 )
 from shardwright.model.wire import Silence
-from shardwright.ports import TIMEOUT, Answer, Command, Reply, ReplyError, RequireLock, Transport, no_lock
+from shardwright.ports import TIMEOUT, Answer, Command, Reply, ReplyError, RequireLock, Transport, UserRecord, no_lock
 from shardwright.server.error_replies import lacks_right
 from shardwright.server.known_rules import mistaken_rules
 from shardwright.server.leaked_passwords import closed_commands, password_of, swap_commands
@@ -134,6 +134,9 @@ class Rotation:
         before_use: is called before servers or Sentinels change their login. It makes their files accept the new one.
         allowed: the hazards that the user has allowed.
         announce: see `RunContext.announce`.
+        revokes: whether the run takes off the members what has left `cluster.yml`. See `revoke_access`.
+        user_record: see `Platform.user_record`.
+        caught_up: the members that lose their old passwords at the start of the previewed deploy.
     """
 
     security: Security
@@ -147,6 +150,9 @@ class Rotation:
     before_use: Callable[[], object] = tuple
     allowed: Collection[str] = ()
     announce: Callable[[Sequence[Step]], object] = field(default=len, repr=False)
+    revokes: bool = True
+    user_record: UserRecord | None = None
+    caught_up: Collection[Seat] = ()
 
     @property
     def stale_files(self) -> bool:
@@ -249,6 +255,11 @@ class Rotation:
             return use_phase(changing, login.user)
         # After the revert of an unfinished deploy, replicas still send the first password that it was to set.
         return use_phase({seat: one for seat, one in changing.items() if one.user in (DEFAULT, STAND_IN)}, "")
+
+    def lasting_logins(self, found: Survey) -> set[str]:
+        """The users that servers log in as now, and after this run, too."""
+        changing = {step.node for step in steps_of([self._use(found.standings)])} if self.security.has_logins else ()
+        return {server.user for seat, server in found.standings.items() if seat not in changing}
 
     def _keeps_login(self, server: AuthState) -> bool:
         """A peer that restarts before its takeover lacks the user that `adopt` has added. So only a deploy uses that."""

@@ -7,8 +7,11 @@ from dataclasses import replace
 
 from shardwright.members.run_context import RunContext
 from shardwright.members.security.control.read_users import read_users, with_other_password
+from shardwright.members.security.control.revoke_access import Revocations
+from shardwright.members.security.password_findings import unnamed_findings
 from shardwright.members.settings.control.monitor_clients import monitor_findings
 from shardwright.model.auth_state import AuthState
+from shardwright.model.report import Finding
 from shardwright.model.seat import Seat
 from shardwright.modes.cluster.control.observation.observe import observe
 from shardwright.modes.cluster.control.proof import RunResult
@@ -23,10 +26,13 @@ from shardwright.server.logins import valid
 from shardwright.server.running_settings import readable_settings
 
 
-def _standings(state: ClusterState, context: RunContext) -> Mapping[Seat, AuthState]:
-    """Which declared users and passwords the nodes accept."""
+def _logins(state: ClusterState, context: RunContext) -> tuple[Mapping[Seat, AuthState], list[Finding]]:
+    """Which declared users and passwords the nodes accept, and what they have beyond these."""
     rotation = context.rotation
-    return rotation.survey(state.nodes).standings if rotation is not None and rotation.security.restricts else {}
+    if rotation is None or not rotation.security.restricts:
+        return {}, []
+    found = rotation.survey(state.nodes)
+    return found.standings, [*unnamed_findings(found.standings), *Revocations(rotation, found).findings()]
 
 
 def find_drift(topology: Topology, context: RunContext, hosts: HostDrift | None = None) -> RunResult:
@@ -44,13 +50,14 @@ def find_drift(topology: Topology, context: RunContext, hosts: HostDrift | None 
     state = merge_views(observation, fitted.spares)
     state = replace(state, nodes={seat: node for seat, node in state.nodes.items() if not seat.redirects})
     told = read_users(transport, state.nodes, context.security)
-    standings, wanted = _standings(state, context), valid(context.security)
+    standings, leftovers = _logins(state, context)
+    wanted = valid(context.security)
     differing = with_other_password(told, context.security.replication)
     rows = find_differences(
         fitted,
         state,
         unlike=differing,
-        users=users(fitted, state, told, context.security, unlike=differing),
+        users=(*users(fitted, state, told, context.security, unlike=differing), *leftovers),
         logins={e: ", ".join(sorted(s.takes)) for e, s in standings.items() if s.takes != wanted},
         unlike_users={e: sorted(s.to_set | s.to_limit) for e, s in standings.items()},
         files=None if hosts is None else hosts.files,

@@ -12,6 +12,7 @@ from shardwright.members.replication.control.compare_replicas import (
 )
 from shardwright.members.run_context import RunContext
 from shardwright.members.security.control.read_users import old_password_findings
+from shardwright.members.security.control.revoke_access import Revocations
 from shardwright.members.security.password_findings import standing_findings
 from shardwright.members.settings.control.monitor_clients import monitor_findings
 from shardwright.members.settings.restart_needs import outdated_findings
@@ -133,4 +134,5 @@ def _logins(topology: Topology, context: RunContext) -> list[Finding]:
     return [
         *standing_findings(found.standings, stale_files=rotation.stale_files),
         *old_password_findings(judged, rotation),
+        *Revocations(rotation, found).findings(),
     ]

@@ -5,7 +5,7 @@ This module knows neither hosts nor pods. The caller passes in its own findings 
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
+from collections.abc import Callable, Collection, Iterable, Iterator
 from dataclasses import dataclass, replace
 from functools import cache, partial
 
@@ -23,6 +23,7 @@ from shardwright.members.replication.held_servers import RELEASE_LIMIT, still_he
 from shardwright.members.replication.recopy import with_allowed_copies
 from shardwright.members.replication.stale_plan import refuse_stale_plan
 from shardwright.members.run_context import RunContext
+from shardwright.members.security.control.revoke_access import Revocations
 from shardwright.members.security.password_phases import closes_before_restarts, with_closing
 from shardwright.members.settings.control.module_data import refuse_module_removal
 from shardwright.members.settings.restart_needs import outdated_findings
@@ -101,7 +102,7 @@ def preview_plan(topology: Topology, context: RunContext, new: NewProcesses | No
     if found.open:
         context = context.with_open_servers()
     transport = rotation.transport_with_working_logins(found)
-    return _foreseen(topology, context, transport, new, rotation.forecast(found), has_open_servers=found.open)
+    return _foreseen(topology, context, transport, new, Revocations(rotation, found))
 
 
 def _foreseen(
@@ -109,11 +110,9 @@ def _foreseen(
     context: RunContext,
     transport: Transport,
     new: NewProcesses | None,
-    around: tuple[Sequence[Phase], Sequence[Phase]] = ((), ()),
-    *,
-    has_open_servers: bool = False,
+    logins: Revocations | None = None,
 ) -> PlanPreview:
-    """Make the plan, with the phases `around` it before and after.
+    """Make the plan, with the changes of `logins` before and after it.
 
     The supervisor reports which servers need a restart. Without one, only the servers' own views show it.
     """
@@ -139,7 +138,8 @@ def _foreseen(
     if not moves and any(isinstance(step, Restart) for step in made.steps):
         refuse_restart_with_hidden_keys(state, transport)
     refuse_module_removal(fitted, state.views, transport)
-    before, after = around
+    before, after = logins.rotation.forecast(logins.servers) if logins is not None else ((), ())
+    has_open_servers = logins is not None and logins.servers.open
     seats = [seat for seat in topology.living if seat not in coming]
     hazards = context.tls.hazards(seats) if context.tls is not None else ()
     rest = with_closing(made.phases, after, context.security) if has_open_servers else (*made.phases, *after)
@@ -149,6 +149,8 @@ def _foreseen(
     made = with_clock_hazards(made, state.views)
     made = replace(made, phases=with_refreshes(phases, fitted, state), hazards=(*hazards, *made.hazards))
     made = replace(made, postponed=stop_hazards(fitted, state))
+    if logins is not None:
+        made = logins.forecast(made)
     round_trip = 0.0 if made.empty else distance(state.nodes.keys() - coming, transport, context.clock)
     cost = with_wave_advice(price_plan(made, state, transport, round_trip), own_plan, fitted, expected)
     if any(not seat.host for seat in coming):
@@ -211,8 +213,11 @@ def _form_and_verify(
         state = wait_until_whole(fitted, read_state(fitted, context.transport), context)
     refresh_time_series(state, context)
     state, ghosts = _check_forgotten(fitted, state, outcome, context)
+    postponed = stop_hazards(fitted, state)
     if not not_whole(fitted, state):
         _retire(fitted, context, reviewed)
+        if (rotation := context.rotation) is not None and rotation.revokes:
+            postponed += Revocations(rotation, rotation.survey(fitted.living)).carry_out(context, reviewed)
     outdated = outdated_findings(fitted, state.views, outcome.ages.outdated(fitted, state.views))
     found = [
         *extra_findings,
@@ -223,7 +228,7 @@ def _form_and_verify(
     comparison = None if context.record.words else outcome.comparison
     before_proof()
     report = prove(fitted, state, context, canary=canary, extra_findings=found, comparison=comparison)
-    return RunResult(report, outcome, outcome.phases, stop_hazards(fitted, state))
+    return RunResult(report, outcome, outcome.phases, postponed)
 
 
 def _admit(topology: Topology, context: RunContext, saved_plan: SavedPlan | None) -> bool:

@@ -8,13 +8,20 @@ from shardwright.members.run_context import RunContext
 from shardwright.members.security.control.password_rotation import Rotation, Survey
 from shardwright.members.security.control.read_users import old_password_findings, read_users, with_other_password
 from shardwright.members.security.password_findings import standing_findings
-from shardwright.members.security.user_findings import Told, administrators, exposed, unread, user_findings
+from shardwright.members.security.user_findings import (
+    Told,
+    administrators,
+    exposed,
+    further_users,
+    unread,
+    user_findings,
+)
 from shardwright.members.security.wide_rights import hello_publishers
 from shardwright.model.auth_state import DEFAULT, AuthState
 from shardwright.model.report import Finding, Severity
 from shardwright.model.seat import Seat
 from shardwright.modes.sentinel.control.open_sentinels import still_closed
-from shardwright.modes.sentinel.control.sentinel_passwords import read_sentinels
+from shardwright.modes.sentinel.control.sentinel_passwords import read_sentinels, revocations
 from shardwright.modes.sentinel.sentinel_users import sent_login, sentinel_login
 from shardwright.modes.sentinel.state import State
 from shardwright.modes.sentinel.topology import Topology
@@ -45,9 +52,11 @@ def check_passwords(
             open_members = state.sentinels if context.security.open_sentinels else ()
             yield from old_password_findings((*state.servers, *state.sentinels), rotation, open_members)
         sentinels = read_sentinels(state.sentinels, rotation)
-        yield from _logins(topology, rotation.survey(state.servers).standings, sentinels.standings, rotation)
+        servers = rotation.survey(state.servers)
+        yield from _logins(topology, servers.standings, sentinels.standings, rotation)
+        yield from revocations(rotation, servers, sentinels).findings()
         yield from unread(state.sentinels, sentinels.standings, context.security)
-        yield from _sentinel_administrators(sentinels, context.security)
+        yield from _sentinel_users(sentinels, told, context.security)
     elif context.security.restricts and rotation is not None:
         yield from standing_findings(rotation.survey(state.servers).standings)
         if sent_login(context.security) is not None:
@@ -69,12 +78,13 @@ def _failover_rights(told: Told, security: Security) -> Iterator[Finding]:
             yield Finding("failover-denied", Severity.ERROR, seat.name, text, hint)
 
 
-def _sentinel_administrators(sentinels: Survey, security: Security) -> Iterator[Finding]:
+def _sentinel_users(sentinels: Survey, of_servers: Told, security: Security) -> Iterator[Finding]:
     """Whoever administers a Sentinel can send all clients to another server."""
     told = {seat: Accounts(listed_users(replies)) for seat, replies in sentinels.replies.items()}
-    return administrators(
-        told, {DEFAULT, *(user.name for user in (*security.users, *security.member_users))}, "Sentinel"
-    )
+    named = {DEFAULT, *(user.name for user in (*security.users, *security.member_users))}
+    yield from administrators(told, named, "Sentinel")
+    # Those that servers have, too, are reported there.
+    yield from further_users(told, named.union(*(accounts.users for accounts in of_servers.values())), "Sentinel")
 
 
 def _other_logins(sentinels: Mapping[Seat, AuthState]) -> Iterator[Finding]:

@@ -34,17 +34,19 @@ _FIXES = {
     "password-open": (Fix.LIVE, "a password"),
     "password-retired": (Fix.LIVE, "the passwords of cluster.yml"),
     "password-previous": (Fix.LIVE, "the passwords of cluster.yml"),
-    "user-unlike": (Fix.LIVE, "the users of cluster.yml"),
 }
 
 
 def find_drift(topology: Topology, context: RunContext, hosts: HostDrift | None) -> Report:
     """Report every difference; healthy if there is none. `hosts` is None if the hosts were not checked."""
     state = observe(topology, context.transport, readable_settings())
-    report = verify(topology, state, check_passwords(topology, state, context))
+    logins = [*check_passwords(topology, state, context)]
+    report = verify(topology, state, logins)
     faults = (finding for finding in report.findings if finding.severity in (Severity.ERROR, Severity.WARNING))
+    notes = (finding for finding in logins if finding.severity is Severity.INFO)  # such as users that the file lacks
     there = hosts or HostDrift()
-    found = [*as_drift(faults, _FIXES), *there.rows, *context.encryption_drift((*state.servers, *state.sentinels))]
+    found = [*as_drift(faults, _FIXES), *as_drift(notes, {}), *there.rows]
+    found += context.encryption_drift((*state.servers, *state.sentinels))
     for seat in topology.nodes:
         found += server_differences(
             topology, seat, state.servers.get(seat), there.files.get(seat), there.starts.get(seat)

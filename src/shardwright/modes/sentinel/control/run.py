@@ -128,6 +128,8 @@ def preview_plan(topology: Topology, context: RunContext, new: NewProcesses | No
         rest = with_closing(made.phases, logins.after, context.security, partial(_restarts_with, state))
     phases = (*logins.before, *context.encryption_phases(topology.nodes), *restarts, *rest)
     made = Plan(phases, (*logins.hazards, *made.hazards), digest(facts))
+    if logins.last is not None:
+        made = logins.last.forecast(made, partial(_restarts_with, state))
     return PlanPreview(made, price(made, state), facts, layout_of(topology, state), not unsettled(state))
 
 
@@ -176,6 +178,7 @@ def deploy(
         ShardwrightError: see `converge`. An unhealthy result raises nothing; it is in the report.
     """
     reviewed = saved_plan.steps if saved_plan is not None else None
+    postponed: tuple[Hazard, ...] = ()
     try:
         before_restart: Callable[[], object] = tuple
         if _admit(topology, context):
@@ -187,6 +190,7 @@ def deploy(
         outcome = converge(topology, context, saved_plan, before_restart)
         if not incomplete(outcome.topology, outcome.state):
             _retire(outcome.topology, context, reviewed)
+            postponed = _revoke(outcome.topology, context, reviewed)
     except ShardwrightError as error:
         error.done = context.record.words
         raise
@@ -197,7 +201,7 @@ def deploy(
     comparison = None if context.record.words else outcome.comparison
     before_proof()
     report = _prove(topology, state, context, canary=canary, extra_findings=findings, comparison=comparison)
-    return RunResult(report, context.record.phases, outcome.first.fingerprint)
+    return RunResult(report, context.record.phases, outcome.first.fingerprint, postponed)
 
 
 def _admit(topology: Topology, context: RunContext) -> bool:
@@ -229,6 +233,14 @@ def _retire(topology: Topology, context: RunContext, reviewed: Collection[str] |
     sentinel_passwords.retire(topology, context, rotation)
     with context.recording_rotation():
         rotation.retire(topology.all_servers, context.progress, read=reviewed)
+
+
+def _revoke(topology: Topology, context: RunContext, reviewed: Collection[str] | None) -> tuple[Hazard, ...]:
+    rotation = context.rotation
+    if rotation is None or not rotation.revokes:
+        return ()
+    servers, sentinels = rotation.survey(topology.all_servers), sentinel_passwords.survey(topology, rotation)
+    return sentinel_passwords.revocations(rotation, servers, sentinels).carry_out(context, reviewed)
 
 
 def await_ready(topology: Topology, context: RunContext) -> None:

@@ -15,6 +15,7 @@ from shardwright.errors import ApplyError
 from shardwright.interrupts import postponed
 from shardwright.members.run_context import RunContext
 from shardwright.members.security.control.password_rotation import SWAP_LIMIT, UNLINKED, Rotation, Survey, refused
+from shardwright.members.security.control.revoke_access import Revocations
 from shardwright.members.security.control.save_users import save_users
 from shardwright.members.security.password_phases import can_use_later, renew_phase, swap_phase
 from shardwright.model.auth_state import DEFAULT, OPERATOR, STAND_IN, AuthState, Credential
@@ -34,7 +35,7 @@ from shardwright.model.sentinel_steps import TellPassword
 from shardwright.model.wire import Reply, ReplyError, Silence, refusal_of
 from shardwright.modes.sentinel.commands import PASSWORDS_ASKED, SAVE_SENTINEL, password_commands, renew_server_login
 from shardwright.modes.sentinel.control.open_sentinels import still_closed
-from shardwright.modes.sentinel.sentinel_users import sent_login, sentinel_login, sentinel_standing
+from shardwright.modes.sentinel.sentinel_users import sent_login, sentinel_login, sentinel_security, sentinel_standing
 from shardwright.modes.sentinel.topology import Topology
 from shardwright.ports import TIMEOUT
 from shardwright.server.leaked_passwords import login_owner, without_leak
@@ -70,6 +71,11 @@ def survey(topology: Topology, rotation: Rotation) -> Survey:
 def read_sentinels(seats: Iterable[Seat], rotation: Rotation) -> Survey:
     """Like `survey`, but raises nothing."""
     return rotation.survey(seats, anew=True, questions=PASSWORDS_ASKED, read=_standing)
+
+
+def revocations(rotation: Rotation, servers: Survey, sentinels: Survey) -> Revocations:
+    """What these servers and Sentinels have beyond `cluster.yml`."""
+    return Revocations(rotation, servers, sentinels, sentinel_security, (SAVE_SENTINEL,))
 
 
 def _standing(replies: Sequence[Reply], security: Security, *, after_leak: bool = False) -> AuthState:
@@ -147,6 +153,7 @@ class Forecast:
         after: the phases at its end.
         hazards: what these would do to clients.
         has_open_servers: whether servers await their first password.
+        last: what follows `after`.
     """
 
     context: RunContext
@@ -154,6 +161,7 @@ class Forecast:
     after: tuple[Phase, ...] = ()
     hazards: tuple[Hazard, ...] = ()
     has_open_servers: bool = False
+    last: Revocations | None = None
 
 
 def forecast(topology: Topology, context: RunContext) -> Forecast:
@@ -197,6 +205,7 @@ def forecast(topology: Topology, context: RunContext) -> Forecast:
         (*retiring_phases(later, rotation), *after),
         tuple(hazards),
         servers.open,
+        revocations(rotation, servers, sentinels),
     )
 
 

@@ -212,5 +212,6 @@ remember() { # <configuration>: what a running server may have been told live, f
   [ -f "$1" ] || return 0
   # shellcheck disable=SC2016  # for awk
   { with_file "${1%.conf}.named" cat; with_file "$1" awk '/^[a-z]/ { print $1 }
+    /^user / && $2 !~ /^default$|^shardwright:member:/ { print "user:" $2 }
     /^# pending: / { for (i = 3; i <= NF; i++) print $i }'; } | sort -u | base64 | put "${1%.conf}.named" '' '' 644
 }

@@ -257,10 +257,11 @@ one_instance() { # name|config|data|started|pidfile
   done
   if [ ! -f "$config" ] && read_theirs "$data/.shardwright-evicts-from"; then say evicts-from "$name" "${first:-none}"; fi
   [ ! -r "$config" ] || say logins "$name" "$(grep -E '^(requirepass|user) ' "$config" | sha256sum)"
-  # The directives of earlier files, and of this one: a deploy may replace it without a further look.
+  # The directives and users of earlier files, and of this one: a deploy may replace it without a further look.
   named=
   [ ! -f "${config%.conf}.named" ] || named=$(tr '\n' ' ' <"${config%.conf}.named")
   [ ! -f "$config" ] || awk -v n="$name" -v named="$named" '/^[a-z]/ { named = named " " $1 }
+    /^user / && $2 !~ /^default$|^shardwright:member:/ { named = named " user:" $2 }
     /^# pending: / { named = named substr($0, 11) }
     /^([A-Za-z]|# appendonly is being switched)/ { line = $0; gsub(/\t/, " ", line)
       if ($1 == "user" && line !~ /[<>"\047]/) gsub(/ [#!][^ ]*/, "", line) # its rights, unless it may have a password

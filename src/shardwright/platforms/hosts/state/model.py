@@ -385,7 +385,7 @@ class HostState:
         socket_group: ``exists`` if the host has their group, ``member`` if the servers' user is in it; else empty.
         config_lines: (instance, a line of its configuration file). Lines with secrets have only their directive,
             and those of users have no hashes.
-        named: by instance, the directives that its earlier configurations contained.
+        named: by instance, the directives that its earlier configurations contained, and their users as ``user:NAME``.
         listeners: (port, process ID) of each process that occupies a port of the blueprint; the ID is None if we can't
             see the process.
         addresses: the addresses that these processes listen on, by port and process ID.

@@ -64,10 +64,17 @@ def read_server_file(api: Api, cluster: str) -> str:
 
 def deployed_files(api: Api, cluster: str) -> dict[str, str]:
     """The files with users and passwords that servers and Sentinels read at their start; none before the first deploy."""
-    fields = (api.get("Secret", cluster) or {}).get("data") or {}
-    if SHARED not in fields:  # it is missing, or somebody else's. A Role need not name a Secret that is not in use.
-        other = if_allowed(partial(api.get, "Secret", servers_secret(cluster, name_taken=True)))
-        fields = (other or {}).get("data") or {}
+    files = files_in(api.get("Secret", cluster) or {})
+    if SHARED in files:
+        return files
+    # It is missing, or somebody else's. A Role need not name a Secret that is not in use.
+    other = if_allowed(partial(api.get, "Secret", servers_secret(cluster, name_taken=True)))
+    return files_in(other or {})
+
+
+def files_in(secret: Object) -> dict[str, str]:
+    """The values of a Secret as text, by key."""
+    fields = secret.get("data") or {}
     return {name: b64decode(content).decode(errors="replace") for name, content in fields.items()}
 
 

@@ -56,6 +56,7 @@ from shardwright.platforms.kubernetes.control.pods.watch_pods import PodWait, re
 from shardwright.platforms.kubernetes.control.records.key_record import read_key_record, write_key_record
 from shardwright.platforms.kubernetes.control.records.lease import LeaseLock
 from shardwright.platforms.kubernetes.control.records.reconciler_status import reconciler_findings
+from shardwright.platforms.kubernetes.control.records.user_record import PodUserRecord
 from shardwright.platforms.kubernetes.control.rollout.added_fields import added_fields
 from shardwright.platforms.kubernetes.control.rollout.apply_manifests import compare
 from shardwright.platforms.kubernetes.control.rollout.executor import RolloutRun
@@ -271,6 +272,11 @@ class KubernetesPlatform:
     def server_files(self, seats: Collection[Seat]) -> Mapping[Seat, str]:
         """See `Platform.server_files`."""
         return dict.fromkeys(seats, read_server_file(self.api, self.spec.name))
+
+    @property
+    def user_record(self) -> PodUserRecord:
+        """See `Platform.user_record`."""
+        return PodUserRecord(self.api, self.spec)
 
     def deployed_versions(self) -> Mapping[str, str]:
         """See `Platform.deployed_versions`. All pods share one guard."""

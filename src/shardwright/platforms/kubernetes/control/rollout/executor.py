@@ -13,6 +13,7 @@ from shardwright.platforms.kubernetes.control.failures.lost_nodes import fence
 from shardwright.platforms.kubernetes.control.network.outer_services import surplus_services
 from shardwright.platforms.kubernetes.control.own_objects import read_objects
 from shardwright.platforms.kubernetes.control.pods.watch_pods import FirstStarts, read_pods, read_revisions
+from shardwright.platforms.kubernetes.control.records.user_record import PodUserRecord
 from shardwright.platforms.kubernetes.control.rollout.apply_manifests import compare
 from shardwright.platforms.kubernetes.control.rollout.interim_secrets import with_scripts_in_use
 from shardwright.platforms.kubernetes.control.rollout.object_writer import ObjectWriter
@@ -104,6 +105,8 @@ class RolloutRun:
             self._pending = rollout.pending_files(maxmemories)
             self._unwritten = self._first_changes()
             before_start()
+            if any(change.manifest.kind == "Secret" for change in self._unwritten):
+                PodUserRecord(api, spec).note([user.name for user in spec.security.others])
             self._write_and_wait(self._unwritten)
             self._expect_last_templates()
         finally:
