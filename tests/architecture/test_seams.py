@@ -17,7 +17,7 @@ WIDTHS = {
     "fields of RunContext": 25,
     "files that assign to Session": 29,
     "methods of Deploy that subclasses override": 12,
-    "lines that branch on a code": 141,
+    "lines that branch on a code": 140,
 }
 EXAMPLE = {
     "classes.py": """
