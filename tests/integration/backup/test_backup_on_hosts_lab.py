@@ -76,8 +76,11 @@ def test_fresh_clones_back_up_to_the_export_and_rebuild_from_it(lab: Lab, nfs: N
         ordered = merge.shardwright("deploy", ".", "--allow", "starts-empty", timeout=300)
         assert ordered.code == 3, ordered
         assert f"{host.address}(rw,sync," in ordered.err
-        merge.write(spec)
         nfs.start()
+        (merge.directory / "earlier").mkdir()
+        merge.write(f"{spec}restore: {{from: ./earlier}}\n")
+        assert f"would rebuild from hosts:/srv/backup/{newest.name}" in succeed(merge, "deploy . --dry")
+        merge.write(spec)
 
         host.ssh(f"sudo mv /root/mount.nfs4 {CLIENT}")
         assert "the hosts read 3 snapshots" in succeed(merge, REBUILD)
