@@ -76,11 +76,17 @@ class Member:
         return names
 
     def sessions(self, user: str) -> list[Client]:
-        """The connections of a user, without the links of replicas and the connection that has listed them."""
+        """The connections of a user that are those of clients.
+
+        Sentinels and sidecars get a new login before the user ends, and connect again with that.
+        """
+        if user.startswith(MEMBER_PREFIX) or only_watches(self.users[user]):
+            return []
         sessions = []
         for client in self.clients or ():
-            # Until its first command, each connection has the user default.
-            if client.get("user") == user and not _is_link(client) and client.get("cmd") not in ("client|list", "NULL"):
+            is_member = _is_link(client) or client.get("name", "").startswith("sentinel-")
+            # One connection has listed them. And until its first command, each has the user default.
+            if client.get("user") == user and not is_member and client.get("cmd") not in ("client|list", "NULL"):
                 sessions.append(client)
         return sessions
 
@@ -121,12 +127,8 @@ def _closings(seat: Seat, member: Member) -> Iterator[CloseSessions]:
         return
     for name in member.ending:
         sessions, has_link = member.sessions(name), member.has_link(name)
-        if has_link and not sessions:
-            continue
-        # Sentinels and sidecars have a new login by now, and connect again with that.
-        is_ours = name.startswith(MEMBER_PREFIX) or only_watches(member.users[name])
-        clients = [one for one in sessions if not is_ours and not one.get("name", "").startswith("sentinel-")]
-        yield CloseSessions(seat, name, deletes=name not in member.declared and not has_link, number=len(clients))
+        if sessions or not has_link:
+            yield CloseSessions(seat, name, deletes=name not in member.declared and not has_link, number=len(sessions))
 
 
 def _drops(seat: Seat, member: Member) -> Iterator[DropPasswords]:
