@@ -54,7 +54,7 @@ def observed_change(
     except ShardwrightError:  # the pods are missing or stopped, and the deploy may start them
         return None
     if seats is not None:
-        session = replace(session, environment=replace(session.environment, seats=place(seats)))
+        session = replace(session, environment=replace(session.environment, seats=place(tuple(seats))))
     mode = session.mode
     if len({seat.host for seat in mode.processes}) == 1:
         return None

@@ -74,7 +74,8 @@ def _has_begun(topology: Topology, state: ClusterState) -> bool:
     """Whether an earlier run has formed a new shard, or has taken slots from one that goes."""
     if state.open_slots or any(not state.nodes[primary].slots for primary in state.followed.values()):
         return True
-    counts = [len(owner.slots) for owner in (*state.nodes.values(), *state.strangers) if owner.slots]
+    counts = [len(node.slots) for node in state.nodes.values() if node.slots]
+    counts += [len(stranger.slots) for stranger in state.strangers if stranger.slots]
     return len(counts) > len(topology.shards) and min(counts) < (1 - TOLERANCE) * SLOT_COUNT / len(counts)
 
 
