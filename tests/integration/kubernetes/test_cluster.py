@@ -399,7 +399,7 @@ def test_users_replace_the_one_password_and_outlive_a_restart(pods: Pods) -> Non
     assert [answers(pods, name) for name in names] == [[*AS_USERS, "PONG"]] * 6
 
     pods.write(grown, ("security:", f"{USERS}  default: {{role: none}}\nsecurity:"))
-    code, said = pods.run("deploy")
+    code, said = pods.run("deploy", "--allow", "disconnects-clients")  # earlier tests may have left connections
     assert (code, pods.uids() == old, "can4ry-" in said) == (0, True, False), said
     for name in names:
         os.kill(pods.pid(name), signal.SIGTERM)

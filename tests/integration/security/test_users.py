@@ -157,7 +157,7 @@ def test_a_user_that_was_changed_on_one_server_is_repaired(tmp_path: Path, binar
             assert code in codes(report, "error"), (rules, report.findings)
             report, steps = deploy(made, security)
             assert report.healthy, (rules, report.findings)
-            assert len(steps) == 1, (rules, steps)
+            assert len(steps) == (2 if rules.startswith("default") else 1), (rules, steps)  # its sessions end, too
         for port in made.ports:
             at(port, "root", ADMIN).execute_command("ACL", "SETUSER", "stranger", "on", ">word", "+@all")
         report, steps = deploy(made, security)
