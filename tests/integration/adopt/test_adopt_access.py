@@ -242,7 +242,7 @@ def test_sentinels_without_the_users_of_their_servers(made: Configured) -> None:
     assert {*options[1::2]} == {"default-passwords", "user:own", "notification-script"}
     done = made.adopt(*adopt, *options, env=ENV)
     assert done.exit_code == 0, done.output
-    succeeds(made, "apply", "--allow", "disconnects-clients")
+    succeeds(made, "apply", "--allow", "disconnects-clients,locks-out-clients")
     assert at(ports[1] + 20_000, password="first-password-of-default").sentinel_master("old")["port"] == ports[0]
 
 
