@@ -168,5 +168,8 @@ def test_a_flush_a_cache_and_an_unreadable_destination_block_nothing(local: Loca
 
     reinstall_all(local)
     shutil.rmtree(local.directory / "sets")
+    local.write(STANDALONE.format(name=local.name, port=local.ports[0]) + "backup: {to: ./sets}\n")
+    assert "there may be a backup" not in prints(f"{DEPLOY} --dry", local)
     (local.directory / "sets").write_text("no directory")
+    assert "there may be a backup" in prints(f"{DEPLOY} --dry", local)
     single(local, "backup: {to: ./sets}\n")

@@ -65,12 +65,15 @@ def last_with_data(
                 newest = newest or _with_data(backup, listed.folder, slots)
         return newest
 
-    if seconds is None:
-        seconds = HOST_SECONDS if is_on_hosts(place) else SECONDS
     try:
-        return read_within(place, seconds, search)
+        return read_within(place, seconds_for(place) if seconds is None else seconds, search)
     except ShardwrightError, OSError:
         return None
+
+
+def seconds_for(place: Place) -> float:
+    """How long a run waits for a place that it does not need."""
+    return HOST_SECONDS if is_on_hosts(place) else SECONDS
 
 
 def _with_data(backup: BackupSet, folder: Place, slots: SlotSet) -> BackupWithData:

@@ -15,10 +15,9 @@ from shardwright.app.data_safety.recovery import survey
 from shardwright.app.data_safety.restore_hints import hints_of
 from shardwright.app.session import Session
 from shardwright.app.site import KeepsDisks
-from shardwright.errors import ObservationError, choices
+from shardwright.errors import ObservationError, PlanError, choices
 from shardwright.members.replication.recovery import Recovery
 from shardwright.members.replication.survey import ShardSurvey
-from shardwright.model.backup_place import is_on_hosts
 from shardwright.model.consent import missing_consent
 from shardwright.model.hazard_kind import HazardKind
 from shardwright.model.option_words import DEPLOY_LINE, ENVIRONMENT
@@ -75,16 +74,19 @@ def refuse_empty_start(session: Session, recoveries: Sequence[Recovery]) -> None
 
 
 def _warn_of_unread_backups(session: Session) -> None:
-    """Storage of the hosts that can't be read blocks nothing, but it may have backups."""
+    """A destination that can't be read blocks nothing, but it may have backups."""
     schedule = session.environment.spec.backup
-    if schedule is None or not is_on_hosts(schedule.place):
+    # In a pod of the reconciler, only the jobs of the backups have the destination and its login.
+    if schedule is None or not isinstance(session.site, KeepsDisks):
         return
     from shardwright.app.backup.host_place import reachable  # most runs don't need these imports
-    from shardwright.backups.control.store import open_store
+    from shardwright.app.backup.last_with_data import seconds_for
+    from shardwright.backups.control.store import read_within
 
     try:
-        open_store(reachable(schedule.place, session.environment, session.platform)).is_set()
-    except ObservationError as error:
+        place = reachable(schedule.place, session.environment, session.platform)
+        read_within(place, seconds_for(place), lambda store: store.is_missing() or next(store.newest_first(), None))
+    except (ObservationError, PlanError) as error:
         session.warn(f"servers start without keys, although there may be a backup: {error.message} [{error.code}]")
 
 
