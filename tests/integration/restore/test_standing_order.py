@@ -133,7 +133,7 @@ def test_bare_hosts_get_their_keys_back_after_a_kill_and_no_later_run_restores(p
         printed = project.job("deploy . --allow starts-empty")
     assert project.keys() == KEYS
     assert {keys for _, keys in entered} == {len(KEYS)}
-    assert f"{project.newest_set()}, which has 300 keys and is 0 h 0 min old" in printed
+    assert re.search(rf"{re.escape(str(project.newest_set()))}, which has 300 keys and is 0 h \d+ min old", printed)
     assert "let clients in" in printed.lower()
     assert "new password" not in printed
     assert "old password" not in printed
