@@ -51,7 +51,7 @@ def test_a_removed_user_is_deleted_without_a_consent(mode):
     assert deployment.deploy(REMOVED).report.healthy
     assert [server for server in servers(deployment) if "shop" in server.users] == []
     assert drift(deployment, REMOVED) == set()
-    assert not deployment.deploy(REMOVED, dry=True).changed
+    assert not deployment.deploy(REMOVED).changed
 
 
 @pytest.mark.parametrize("edit", [REMOVED, SWITCHED_OFF], ids=["removed", "role-none"])

@@ -276,7 +276,9 @@ class KubernetesPlatform:
     @property
     def user_record(self) -> PodUserRecord:
         """See `Platform.user_record`."""
-        return PodUserRecord(self.api, self.spec)
+        return PodUserRecord(
+            self.api, self.spec, self.deploy.writer.refresh_files if self.deploy is not None else tuple
+        )
 
     def deployed_versions(self) -> Mapping[str, str]:
         """See `Platform.deployed_versions`. All pods share one guard."""

@@ -5,7 +5,7 @@ Those that are joining or leaving its files are in an annotation. No manifest ha
 
 from __future__ import annotations
 
-from collections.abc import Collection
+from collections.abc import Callable, Collection
 from dataclasses import dataclass
 
 from shardwright.model.auth_state import DEFAULT, MEMBER_PREFIX
@@ -26,6 +26,7 @@ class PodUserRecord:
 
     api: Api
     spec: ClusterSpec
+    refresh_files: Callable[[], object] = tuple
 
     def read(self) -> set[str]:
         """See `ports.UserRecord.read`."""
@@ -43,6 +44,7 @@ class PodUserRecord:
         """See `ports.UserRecord.forget`."""
         if _noted(self._secret()):
             self._annotate(None)
+            self.refresh_files()  # the Secret has a new version, so the next deploy would take the pods for outdated
 
     @property
     def _name(self) -> str:
