@@ -6,13 +6,15 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
 from enum import StrEnum
 
-from shardwright.members.settings.restart_needs import ZONE
 from shardwright.model.option_words import ENVIRONMENT
 from shardwright.model.report import Finding, Severity
 from shardwright.model.seat import Seat
 from shardwright.model.servers import Servers
 
 TWO_SITES = "shardwright explain sites"
+
+ZONE = "availability-zone"
+"""The one setting that differs from server to server, and is set live."""
 
 
 class ZoneLoss(StrEnum):

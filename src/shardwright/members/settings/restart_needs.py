@@ -16,6 +16,7 @@ from shardwright.engines import VersionRange, blocked, identify_binary
 from shardwright.engines.version import Version
 from shardwright.errors import ObservationError, PlanError, SpecError, about, choices
 from shardwright.members.replication.observed_server import ObservedProcess, ObservedServer
+from shardwright.members.replication.zones import ZONE
 from shardwright.members.security.tls_phases import SET_LIVE
 from shardwright.members.settings.wanted import Wanted
 from shardwright.model.report import Finding, Severity
@@ -33,8 +34,6 @@ ANNOUNCED_IP = "cluster-announce-ip"
 ANNOUNCED_HOSTNAME = "cluster-announce-hostname"
 ANNOUNCED_PORTS = ("cluster-announce-client-port", "cluster-announce-client-tls-port")
 """A step of its own sets all of these live in a cluster."""
-ZONE = "availability-zone"
-"""The one setting that differs from server to server, and is set live."""
 BUS, USUAL_OFFSET = "cluster-port", 10_000
 
 

@@ -12,12 +12,12 @@ from functools import cached_property
 
 from shardwright.errors import ApplyError
 from shardwright.members.phase_frame import PhaseFrame
-from shardwright.members.run_context import RunContext
 from shardwright.members.security.control.password_rotation import Rotation, Survey
 from shardwright.members.security.revocations import Member, leftover_findings, plan_revocations, revocation_commands
 from shardwright.model.auth_state import MEMBER_PREFIX
 from shardwright.model.option_words import ENVIRONMENT
 from shardwright.model.plan import Hazard, Phase, Plan, Restart, Shutdown, Step
+from shardwright.model.progress import Progress
 from shardwright.model.report import Finding, Severity
 from shardwright.model.seat import Seat
 from shardwright.model.security_steps import CloseSessions, DropPasswords, Revocation, SwitchOffUser
@@ -68,12 +68,15 @@ class Revocations:
     def _after_catch_up(member: Member) -> Member:
         return replace(member, users={name: replace(user, hashes=frozenset()) for name, user in member.users.items()})
 
-    def carry_out(self, context: RunContext, reviewed: Collection[str] | None) -> tuple[Hazard, ...]:
+    def carry_out(
+        self, progress: Progress, reviewed: Collection[str] | None, down: Collection[Seat]
+    ) -> tuple[Hazard, ...]:
         """Take the steps. Call this after `Rotation.retire`. Returns the hazards of those that wait for a consent.
 
         Args:
-            context: that of the run.
+            progress: is told of each phase.
             reviewed: the steps of a saved plan, as text. Others are left out.
+            down: the members that the run goes on without.
 
         Raises:
             ApplyError: ``step-refused``.
@@ -83,14 +86,14 @@ class Revocations:
         members = self._members()
         last = plan_revocations(members, self.rotation.allowed)
         taken: list[Revocation] = []
-        frame = PhaseFrame(context.require_lock, context.progress, self.rotation.record)
+        frame = PhaseFrame(self.rotation.require_lock, progress, self.rotation.record)
         for phase in last.phases:
             chosen = (step for step in phase.steps if reviewed is None or str(step) in reviewed)
             if steps := tuple(step for step in chosen if self._is_ready(step, members[step.node], taken)):
-                with context.recording_rotation(), frame.running(Phase(phase.name, steps, phase.until, phase.limit)):
+                with frame.running(Phase(phase.name, steps, phase.until, phase.limit)):
                     self._send(steps, members)
                 taken += steps
-        has_heard_all = not (self.servers.unheard or self.sentinels.unheard or context.down)
+        has_heard_all = not (self.servers.unheard or self.sentinels.unheard or down)
         is_done = all(step in taken for step in last.steps if isinstance(step, SwitchOffUser))
         record = self.rotation.user_record
         if record is not None and self.rotation.writes_files and has_heard_all and is_done and not self._in_use:

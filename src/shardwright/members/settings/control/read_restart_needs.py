@@ -11,9 +11,9 @@ from dataclasses import dataclass, field, replace
 from typing import Self
 
 from shardwright.members.replication.observed_server import ObservedServer
+from shardwright.members.replication.zones import ZONE
 from shardwright.members.settings.due_defaults import due_defaults
 from shardwright.members.settings.restart_needs import (
-    ZONE,
     dropped_settings,
     is_same_process,
     reasons_by_host,

@@ -217,7 +217,9 @@ def _form_and_verify(
     if not not_whole(fitted, state):
         _retire(fitted, context, reviewed)
         if (rotation := context.rotation) is not None and rotation.revokes:
-            postponed += Revocations(rotation, rotation.survey(fitted.living)).carry_out(context, reviewed)
+            revocations = Revocations(rotation, rotation.survey(fitted.living))
+            with context.recording_rotation():
+                postponed += revocations.carry_out(context.progress, reviewed, context.down)
     outdated = outdated_findings(fitted, state.views, outcome.ages.outdated(fitted, state.views))
     found = [
         *extra_findings,

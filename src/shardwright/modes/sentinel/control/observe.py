@@ -6,8 +6,8 @@ from collections.abc import Mapping, Sequence
 from dataclasses import replace
 
 from shardwright.errors import ObservationError
+from shardwright.members.replication.zones import ZONE
 from shardwright.members.settings.control.read_clients import loads_with_clients
-from shardwright.members.settings.restart_needs import ZONE
 from shardwright.model.seat import Seat
 from shardwright.model.wire import Silence
 from shardwright.modes.sentinel.leaving import without_departed

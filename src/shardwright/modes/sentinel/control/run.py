@@ -240,7 +240,9 @@ def _revoke(topology: Topology, context: RunContext, reviewed: Collection[str] |
     if rotation is None or not rotation.revokes:
         return ()
     servers, sentinels = rotation.survey(topology.all_servers), sentinel_passwords.survey(topology, rotation)
-    return sentinel_passwords.revocations(rotation, servers, sentinels).carry_out(context, reviewed)
+    revocations = sentinel_passwords.revocations(rotation, servers, sentinels)
+    with context.recording_rotation():
+        return revocations.carry_out(context.progress, reviewed, context.down)
 
 
 def await_ready(topology: Topology, context: RunContext) -> None:

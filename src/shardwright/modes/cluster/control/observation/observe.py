@@ -11,8 +11,8 @@ from dataclasses import replace
 
 from shardwright.engines.product import Capability
 from shardwright.errors import ObservationError
+from shardwright.members.replication.zones import ZONE
 from shardwright.members.settings.control.read_clients import loads_with_clients
-from shardwright.members.settings.restart_needs import ZONE
 from shardwright.model.seat import Seat
 from shardwright.model.slots import ALL_SLOTS, SlotSet
 from shardwright.model.wire import Silence
