@@ -14,6 +14,8 @@ PREVIEWS = {
     "app/executor.py": "shows a plan, or carries it out",
     "app/deploy/stages.py": "only names the promotions after lost hosts",
     "app/deploy/server_plan.py": "a run announces its own plan, a preview also the one for servers that don't run yet",
+    "app/deploy/survival.py": "names a loss that the user has allowed, which in a run the proof does",
+    "app/hosts/earlier_deploy.py": "counts on a disk that the user's own operations may still mount",
     "app/hosts/site.py": "counts on an engine that is not installed yet",
     "app/kubernetes/site.py": "makes up the addresses of Services that don't exist yet",
     "app/backup/chosen_set.py": "repeats the user's command in a hint",
