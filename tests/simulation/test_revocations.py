@@ -1,12 +1,15 @@
 """What a deploy takes out of the files, it takes off the servers and Sentinels. Here they are fake, and in pods."""
 
+import json
+from base64 import b64encode
 from contextlib import suppress
 from itertools import count
 
 import pytest
 from tests.kit.fake_cluster.transport import Killed
 from tests.kit.fake_cluster.users import User
-from tests.kit.fake_kubernetes.runs import PASSWORDS, deployed
+from tests.kit.fake_kubernetes.runs import PASSWORDS, Deployment, deployed
+from tests.kit.fake_kubernetes.stepped_reconciler import stepped_reconciler
 
 from shardwright.errors import PlanError
 from shardwright.model.consent import hazards_of
@@ -125,3 +128,36 @@ def test_the_reconciler_removes_a_user():
     deployment = deployed("sentinel", SHOP)
     deployment.reconcile(REMOVED)
     assert logins(deployment) == 0
+
+
+def test_a_question_of_the_reconciler_keeps_no_replaced_password_valid(tmp_path):
+    deployment = Deployment("standalone", {"security": {"password": {"env": None, "secret": "login/password"}}})
+    file = tmp_path / "cluster.yml"
+
+    def set_password(text):
+        data = {"password": b64encode(text.encode()).decode()}
+        deployment.api.put("Secret", {"metadata": {"name": "login"}, "data": data})
+
+    def reconcile():
+        for _ in range(12):
+            reconciler._step()
+        return deployment.api.objects["ConfigMap"]["cache-status"]["data"]["phase"]
+
+    def declare_shop(password):
+        shop = {"role": "app", "password": {"command": ["echo", password]}}
+        file.write_text(json.dumps(deployment.fields | {"users": {"shop": shop}}))
+
+    set_password(PASSWORDS["PASSWORD"])
+    declare_shop(OLD)
+    with deployment.connection() as api:
+        reconciler = stepped_reconciler(file, api, deployment.clock, print)
+        reconciler.inputs.passwords._keep = 0
+        assert reconcile() == "Proved"
+        declare_shop("another-password-0123456789")
+        assert reconcile() == "Blocked"
+
+        set_password(NEW)
+        assert reconcile() == "Blocked"
+    assert logins(deployment, "default", NEW) == 1
+    assert logins(deployment, "default", PASSWORDS["PASSWORD"]) == 0
+    assert logins(deployment) == 1

@@ -12,11 +12,15 @@ REPEATED = 3
 
 
 class ConsentError(PlanError):
-    """``hazard-not-allowed``, with the hazards as values. `offers_restore`: whether its hint names a restore first."""
+    """``hazard-not-allowed``, with the hazards as values. `offers_restore`: whether its hint names a restore first.
+
+    `follows_proof`: whether the servers are proved, and only a last step waits for the consent.
+    """
 
     hazards: tuple[Hazard, ...] = ()
     offers_consent = True
     offers_restore = False
+    follows_proof = False
 
     def offering_restore(self, hint: str) -> ConsentError:
         """A copy with this hint, which names a restore."""
@@ -35,7 +39,7 @@ def asks_for(error: ShardwrightError, code: str) -> bool:
     return any(hazard.code == code for hazard in hazards_of(error))
 
 
-def missing_consent(hazards: Sequence[Hazard], allowed: Collection[str], what: str) -> PlanError | None:
+def missing_consent(hazards: Sequence[Hazard], allowed: Collection[str], what: str) -> ConsentError | None:
     """An error for the hazards that the operator did not allow; None if all are allowed.
 
     Args:

@@ -92,7 +92,7 @@ class Deployment(Played):
             self.retired.append(PASSWORD)
         if "users" in changes:
             shop = {"role": "app", "password": {"env": "NEW_SHOP"}, "retired": {"env": "SHOP"}}
-            self.fields["users"] = {"shop": shop, "intern": {"role": "none"}}
+            self.fields["users"] = {"shop": shop}
             self.retired += [("shop", SECRETS["SHOP"]), ("intern", SECRETS["INTERN"])]
         if "setting" in changes:
             self.fields["settings"]["maxmemory-samples"] = 7
@@ -108,11 +108,9 @@ class Deployment(Played):
         yield
 
     def forget_retired(self):
-        """The last step of each change of a password or user."""
-        users = self.fields["users"]
-        for section in (self.fields["security"], users["shop"]):
+        """The last step of each change of a password."""
+        for section in (self.fields["security"], self.fields["users"]["shop"]):
             section.pop("retired", None)
-        self.fields["users"] = {name: user for name, user in users.items() if user["role"] != "none"}
 
     def age_certificate(self, host):
         """Stands for the days in which the certificate of a host expires. Its servers read the file at their next start."""

@@ -38,7 +38,7 @@ from shardwright.members.replication.recovery import Recovery
 from shardwright.members.run_context import RunContext
 from shardwright.members.security.control.password_rotation import Rotation
 from shardwright.members.settings.control.module_data import drop_module_commands
-from shardwright.model.consent import asks_for, require_allowed
+from shardwright.model.consent import asks_for, missing_consent, require_allowed
 from shardwright.model.deploy_stage import DeployStage
 from shardwright.model.hazard_kind import HazardKind
 from shardwright.model.option_words import ENVIRONMENT
@@ -538,8 +538,13 @@ class Deploy:
     def ask_for_postponed(self) -> None:
         """End a healthy run with the question for the steps that it has left out."""
         proof = self.session.proof
-        if proof is not None and proof.report.servers_healthy:
-            require_allowed(proof.postponed, self.session.request.allow, "all else is done, but the last step")
+        if proof is None or not proof.report.servers_healthy:
+            return
+        if refusal := missing_consent(
+            proof.postponed, self.session.request.allow, "all else is done, but the last step"
+        ):
+            refusal.follows_proof = True
+            raise refusal
 
     def healing(self) -> Healing | None:
         """What repairs and moves members, as of the last inspection; None if servers stay where they are."""

@@ -34,7 +34,7 @@ from shardwright.app.reconcile.sign_off import Departure, SignOffAccount, read_d
 from shardwright.app.reconcile.tenure import holding, is_deposed
 from shardwright.app.reconcile.unattended import Deployed, Postponed, deploy_unattended, repair_as_deployed
 from shardwright.errors import ShardwrightError
-from shardwright.model.consent import asks_for
+from shardwright.model.consent import ConsentError, asks_for
 from shardwright.model.option_words import CHART_MOUNT
 from shardwright.model.progress import Moment, Progress, ProgressEvent, spaced
 from shardwright.platforms.kubernetes.control.client.api import Api
@@ -312,17 +312,23 @@ class Reconciler:
         known = quiet is not None and self._observer.members is not None
         pods = [pod.uid for pod in quiet.pods if pod.running] if quiet is not None and known else None
         restored = restore_first(self.api, self.clock, environment, consents.allowed, tell)
-        deployed = deploy_unattended(
-            environment,
-            consents.allowed,
-            tell,
-            volumes=() if restored else self._status.volumes,
-            quiet_pods=None if restored else pods,
-            look_again=lambda seconds: self._schedule.look_again(self.clock.now() + seconds),
-            repair=repair,
-            failed_rolls=self._failed_rolls,
-            is_awaited=restored or not self.vitals.ready,
-        )
+        try:
+            deployed = deploy_unattended(
+                environment,
+                consents.allowed,
+                tell,
+                volumes=() if restored else self._status.volumes,
+                quiet_pods=None if restored else pods,
+                look_again=lambda seconds: self._schedule.look_again(self.clock.now() + seconds),
+                repair=repair,
+                failed_rolls=self._failed_rolls,
+                is_awaited=restored or not self.vitals.ready,
+            )
+        except ConsentError as question:
+            # Nobody may answer for days. A password that was replaced in its Secret must end all the same.
+            if question.follows_proof:
+                self.inputs.passwords.advance()
+            raise
         self.inputs.note_deployed()
         return with_unused_values(self.api, environment, deployed)
 
