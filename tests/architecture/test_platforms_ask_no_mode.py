@@ -20,6 +20,7 @@ ALLOWED = {
     "platforms/hosts/state/refused_changes.py: _layout": "it words that change",
     "platforms/hosts/state/saved_layout.py: _mode": "it finds that change by the data of stopped servers",
     "platforms/hosts/state/saved_layout.py: _primary_name": "it compares a field of cluster.yml with saved files",
+    "app/kubernetes/survival.py: survival_change": "it reads the deployed numbers of shards and replicas from StatefulSets",
     "app/kubernetes/optional_roll.py: pod_roll": "some security fixes are only for cluster mode",
 }
 """The functions that ask, each with its reason."""

@@ -16,6 +16,7 @@ from shardwright.model.report import Finding, Severity
 Release = tuple[str, Version | VersionRange]
 """A product, and its version as far as that is known."""
 _VALUE = "a list or stream with a value of exactly 16,378 bytes"
+_OTHER_RELEASE = "Go back to the release that wrote it, or use one with the fix:  shardwright explain version-faulty"
 
 
 @dataclass(frozen=True, slots=True)
@@ -66,20 +67,12 @@ def is_listpack_refusal(words: str) -> bool:
     return "listpack integrity check failed" in words.lower()
 
 
-def loading_hint(words: str, usual: str, *, is_local: bool) -> str:
-    """The hint for an engine that has refused data with these words; `usual` if the fault does not explain them.
-
-    `is_local`: it is the engine that reads snapshots on this machine, and no server of the deployment.
-    """
+def loading_hint(words: str, usual: str, way_out: str = _OTHER_RELEASE) -> str:
+    """The hint for an engine that has refused data with these words; `usual` if the fault does not explain them."""
     if not is_listpack_refusal(words):
         return usual
     releases = ", ".join(map(str, _faulty_releases()))
-    cause = f"the data may be intact: {_VALUE} can't move to or from these releases: {releases}"
-    if is_local:
-        return f"{cause}. Name the server program of the release that wrote it: --data server=FILE"
-    return (
-        f"{cause}. Go back to the release that wrote it, or use one with the fix:  shardwright explain version-faulty"
-    )
+    return f"the data may be intact: {_VALUE} can't move to or from these releases: {releases}. {way_out}"
 
 
 def _faulty_releases() -> list[_Faulty]:

@@ -183,6 +183,15 @@ def retire_commands(security: Security, now: AuthState) -> tuple[Command, ...]:
     return (users.retire_command(security.default),)
 
 
+def drop_commands(user: UserSpec, *, is_sentinel: bool) -> list[Command]:
+    """Leave a user with only the passwords of `cluster.yml`."""
+    commands = [acl_set_user(user.name, "resetpass", *(Secret(f"#{one}") for one in hashes_of(user)))]
+    # CONFIG GET and CONFIG REWRITE would still have the old one. But to set it would drop a second password.
+    if user.name == DEFAULT and not is_sentinel and len(user.valid) == len(hashes_of(user)) == 1:
+        commands.append(config_set("requirepass", user.valid[0]))
+    return commands
+
+
 def _users(reply: Reply) -> dict[str, User]:
     found = users_of(line for line in reply if isinstance(line, bytes)) if isinstance(reply, list) else {}
     if DEFAULT not in found:

@@ -130,6 +130,11 @@ def switch_off(name: str) -> Command:
     return acl_set_user(name, "off", "resetpass", f"#{SWITCHED_OFF}")
 
 
+def unmark(name: str) -> Command:
+    """Take the mark of `switch_off` away, once the sessions of that user are closed."""
+    return acl_set_user(name, "resetpass")
+
+
 def flush_despite_denial(user: str) -> tuple[Command, ...]:
     """Empty a server. If the last command is lost, `verify` reports the right, and a deploy takes it away."""
     return acl_set_user(user, "+flushall"), FLUSH_ALL, acl_set_user(user, "-flushall")

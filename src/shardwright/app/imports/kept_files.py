@@ -14,7 +14,7 @@ from pathlib import Path
 from shardwright.app.imports.program import tried_in_vain
 from shardwright.app.session import Session
 from shardwright.app.site import MOST_OUTPUT, DataShell
-from shardwright.backups.control.snapshot_server import SEAT, UnloadableSnapshot, loaded_snapshot
+from shardwright.backups.control.snapshot_server import OTHER_SERVER, SEAT, UnloadableSnapshot, loaded_snapshot
 from shardwright.engines.listpack_fault import loading_hint
 from shardwright.errors import PlanError
 from shardwright.imports.control.rdb_files import unreadable
@@ -104,7 +104,7 @@ class KeptFiles:
                 raise tried_in_vain(lacking, error.reason) from error
             text = f"{self.name} can't be loaded; the engine on this machine says: {error.reason}"
             hint = f"if it is damaged, repair a copy of {self.directory}. Or name its engine: --data server=FILE"
-            raise unreadable(text, loading_hint(error.reason, hint, is_local=True)) from error
+            raise unreadable(text, loading_hint(error.reason, hint, OTHER_SERVER)) from error
 
     def note_import(self, how: str) -> None:
         """Note beside the files that their import has ended."""

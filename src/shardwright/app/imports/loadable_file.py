@@ -9,7 +9,13 @@ from pathlib import Path
 
 from shardwright.app.imports.program import Programs, tried_in_vain
 from shardwright.app.session import Session
-from shardwright.backups.control.snapshot_server import SEAT, UnloadableSnapshot, available_memory, loaded_snapshot
+from shardwright.backups.control.snapshot_server import (
+    OTHER_SERVER,
+    SEAT,
+    UnloadableSnapshot,
+    available_memory,
+    loaded_snapshot,
+)
 from shardwright.backups.restore_hazards import local_hazards
 from shardwright.engines.listpack_fault import loading_hint
 from shardwright.engines.version import Version
@@ -60,7 +66,7 @@ class LoadableFile:
             return tried_in_vain(self.lacking, reason)
         text = f"{self.file.path} can't be loaded; the engine on this machine says: {reason}"
         hint = "if it is damaged or cut off, copy it again. Or name the engine that wrote it: --data server=FILE"
-        return unreadable(text, loading_hint(reason, hint, is_local=True))
+        return unreadable(text, loading_hint(reason, hint, OTHER_SERVER))
 
 
 def loadable_file(session: Session, programs: Programs, path: Path) -> LoadableFile:

@@ -28,6 +28,8 @@ from shardwright.server.replies import parse_info
 from shardwright.waiting import Wait
 
 SEAT = Seat("throw-away server", "this machine")
+OTHER_SERVER = "Name the server program of the release that wrote it: --data server=FILE"
+"""The way out if the engine on this machine misreads a snapshot."""
 SLOWEST = 5e6
 """Minimum speed to check or load a snapshot, in bytes per second. Timeouts depend on it."""
 START_SECONDS = 30.0
@@ -173,4 +175,4 @@ def refused(file: Path, said: str) -> UnloadableSnapshot:
         "for Redis 7.4 or newer, or a Valkey newer than the bundled one, name its server here: --data server=FILE  "
         "See  shardwright explain snapshot-refused"
     )
-    return UnloadableSnapshot("snapshot-refused", text, hint=loading_hint(said, hint, is_local=True), reason=said)
+    return UnloadableSnapshot("snapshot-refused", text, hint=loading_hint(said, hint, OTHER_SERVER), reason=said)

@@ -14,7 +14,7 @@ from pathlib import Path
 from shardwright.adapters.resp import RespTransport
 from shardwright.adapters.socket_directory import open_socket, socket_directory
 from shardwright.backups.control.local_server import local_server
-from shardwright.backups.control.snapshot_server import MOST_BYTES, SEAT
+from shardwright.backups.control.snapshot_server import MOST_BYTES, OTHER_SERVER, SEAT
 from shardwright.engines.listpack_fault import loading_hint
 from shardwright.errors import ApplyError, PlanError, ShardwrightError
 from shardwright.imports.control.replication_link import ReplicationLink
@@ -127,7 +127,7 @@ class Relay:
         """Return the error for a relay that does not work."""
         hint = "this machine needs memory for all data of the source, and the source's engine and modules"
         words = self._last_words()
-        return ApplyError("relay-failed", f"{text}{words}", hint=loading_hint(words, hint, is_local=True))
+        return ApplyError("relay-failed", f"{text}{words}", hint=loading_hint(words, hint, OTHER_SERVER))
 
     def _last_words(self) -> str:
         said = self._server.last_words()

@@ -18,15 +18,15 @@ from shardwright.model.option_words import ENVIRONMENT
 from shardwright.model.plan import Hazard, Phase, Plan, Until
 from shardwright.model.report import Finding, Severity
 from shardwright.model.seat import Seat
-from shardwright.model.secret import Secret
 from shardwright.model.security_steps import CloseSessions, DropPasswords, Revocation, SwitchOffUser
 from shardwright.model.wire import Command
 from shardwright.model.wording import count, listed
 from shardwright.server.accounts import hashes_of, retired_hashes
-from shardwright.server.commands import acl_set_user, close_sessions, config_set, delete_user
+from shardwright.server.commands import close_sessions, delete_user
 from shardwright.server.leaked_passwords import UNCLOSED
+from shardwright.server.logins import drop_commands
 from shardwright.server.sidecar_user import only_watches
-from shardwright.server.users import Users, former_members, switch_off
+from shardwright.server.users import Users, former_members, switch_off, unmark
 from shardwright.spec.model import Security, UserSpec
 
 LIMIT = 30.0
@@ -165,15 +165,10 @@ def revocation_commands(step: Revocation, member: Member) -> list[Command]:
     if isinstance(step, SwitchOffUser):
         return [switch_off(name)]
     if isinstance(step, DropPasswords):
-        wanted = member.declared[name]
-        commands = [acl_set_user(name, "resetpass", *(Secret(f"#{one}") for one in hashes_of(wanted)))]
-        # CONFIG GET and CONFIG REWRITE would still have the old one. But to set it would drop a second password.
-        if name == DEFAULT and not member.is_sentinel and len(wanted.valid) == len(hashes_of(wanted)) == 1:
-            commands.append(config_set("requirepass", wanted.valid[0]))
-        return commands
+        return drop_commands(member.declared[name], is_sentinel=member.is_sentinel)
     if member.has_link(name):
         return [(*close_sessions(name), "TYPE", kind) for kind in ("normal", "pubsub")]
-    return [close_sessions(name), delete_user(name) if step.deletes else acl_set_user(name, "resetpass")]
+    return [close_sessions(name), delete_user(name) if step.deletes else unmark(name)]
 
 
 def leftover_findings(members: Mapping[Seat, Member]) -> Iterator[Finding]:

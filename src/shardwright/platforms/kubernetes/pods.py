@@ -296,7 +296,7 @@ def remedy(reason: str, words: str, namespace: str, pod: str) -> str:
         return hint
     hints = HOPELESS | SLOW | (_WITHOUT_SERVER if is_serverless(pod) else {})
     hint = hints.get(reason, "kubectl describe pod {pod}").replace("{pod}", f"-n {namespace} {pod}")
-    return loading_hint(words, hint, is_local=False)
+    return loading_hint(words, hint)
 
 
 def quota_remedy(words: str, namespace: str, resources: str) -> str:

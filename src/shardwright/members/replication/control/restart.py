@@ -108,5 +108,5 @@ def restart_error(
     return ApplyError(
         error.code,
         f"{error.message}\n{what}, with the last line of the server's log:\n{lines}",
-        hint=loading_hint(" ".join(said.values()), hint, is_local=False),
+        hint=loading_hint(" ".join(said.values()), hint),
     )

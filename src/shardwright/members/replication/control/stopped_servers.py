@@ -45,7 +45,7 @@ def with_last_words(
     if not lines:
         return error
     message = f"{error.message}\nthese servers have stopped, with the last line of their logs:{lines}"
-    return ApplyError(error.code, message, hint=loading_hint(" ".join(last_lines.values()), error.hint, is_local=False))
+    return ApplyError(error.code, message, hint=loading_hint(" ".join(last_lines.values()), error.hint))
 
 
 def _stopped(seats: Iterable[Seat], transport: Transport) -> list[Seat]:
