@@ -30,6 +30,8 @@ EMPTY_WRITE: Command = ("FUNCTION", "RESTORE", bytes.fromhex("0a005d9b5c400f7fa2
 """A write that is replicated, needs no key, and changes nothing. It adds Redis 7.0's FUNCTION DUMP of no functions."""
 EMPTY_SCRIPT: Command = ("EVAL", "return 0", 0)
 """Changes nothing. But the server can't know that, so it waits while writes are paused."""
+GREET_PEERS: Command = ("PUBLISH", "shardwright:links", "")
+"""Makes a node of a cluster send a packet over each of its bus links."""
 LIST_FUNCTIONS: Command = ("FUNCTION", "LIST", "WITHCODE")
 """Changes nothing. `server.function_libraries` parses the reply."""
 

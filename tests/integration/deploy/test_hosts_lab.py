@@ -44,6 +44,15 @@ def sudo_calls(host: LabHost) -> int:
     return int(said.strip() or 0)
 
 
+def reloads(host: LabHost) -> int:
+    return host.exec("journalctl --sync && journalctl -q -o cat _PID=1").stdout.splitlines().count("Reloading.")
+
+
+def looks_at_links(host: LabHost) -> int:
+    with client(host.address, 6379) as server:
+        return server.info("commandstats")["cmdstat_cluster|links"]["calls"]
+
+
 def ssh_logins(host: LabHost) -> int:
     return host.exec("journalctl --sync && journalctl -q -t sshd -o cat").stdout.count("Accepted publickey")
 
@@ -61,6 +70,11 @@ def test_each_engine_from_bare_hosts(lab: Lab, tmp_path: Path, name: str) -> Non
     assert first.proved, first
     assert seen == []
     assert "can4ry-" not in first.out + first.err
+    first_reloads = [reloads(host) for host in cluster.hosts]
+    assert max(first_reloads) <= {"bundled": 2, "valkey": 5, "redis": 7}[name]  # packages reload, too
+    assert max(map(sudo_calls, cluster.hosts)) <= (48 if name == "bundled" else 54)
+    if name == "redis":
+        assert max(map(looks_at_links, cluster.hosts)) <= 3
     for host in cluster.hosts:
         assert "cluster_state:ok" in raw_info(host)
         unit = host.exec(
@@ -84,6 +98,7 @@ def test_each_engine_from_bare_hosts(lab: Lab, tmp_path: Path, name: str) -> Non
     assert second.changed_nothing, second
     calls = [sudo_calls(host) - was for host, was in zip(cluster.hosts, before, strict=True)]
     assert max(calls) <= (6 if name == "bundled" else 8), calls  # a host with packages is asked for security updates
+    assert [reloads(host) for host in cluster.hosts] == first_reloads
 
     if more == "transport: ssh":
         logins = ssh_logins(cluster.hosts[0])

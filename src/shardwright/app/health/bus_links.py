@@ -10,12 +10,14 @@ from collections.abc import Mapping, Sequence
 from shardwright.app.session import Session
 from shardwright.errors import choices
 from shardwright.model.option_words import DEPLOY_LINE
+from shardwright.model.plan import Meet, steps_of
 from shardwright.model.report import Finding, Report, Severity
 from shardwright.model.seat import Seat
 from shardwright.model.wire import Silence
 from shardwright.model.wording import listed
 from shardwright.ports import TIMEOUT, Transport
 from shardwright.server.bus_links import missing_links, read_links
+from shardwright.server.commands import GREET_PEERS
 from shardwright.server.replies import number, parse_settings, text_of
 from shardwright.waiting import Wait
 
@@ -43,9 +45,19 @@ def link_findings(session: Session, report: Report) -> list[Finding]:
         seats, node_timeout = _identities(members, context.transport)
         limit = 0.0 if errors else node_timeout + SPARE
         wait = Wait(context.clock, limit, 0.2, longest_pause=1.0, progress=session.progress, phase="verify")
-        pairs = wait.still_missing(
-            lambda: _missing(seats, context.transport), lambda pairs: "a bus link from {} to {}".format(*pairs[0])
-        )
+        should_greet = any(isinstance(step, Meet) for step in steps_of(session.steps.all_phases))
+
+        def look() -> list[tuple[str, str]]:
+            nonlocal should_greet
+            missing = _missing(seats, context.transport)
+            # A server lists a link only after a packet from a sender that it already knows. After a join, the next
+            # ping may take half of the node timeout. If a server refuses the command, that ping still comes.
+            if missing and should_greet:
+                should_greet = False
+                context.transport.ask(dict.fromkeys(seats.values(), (GREET_PEERS,)), timeout=TIMEOUT)
+            return missing
+
+        pairs = wait.still_missing(look, lambda pairs: "a bus link from {} to {}".format(*pairs[0]))
     addresses = {host.name: host.announced for host in session.environment.spec.hosts}
     sources: dict[str, list[str]] = {}
     for source, target in pairs or ():

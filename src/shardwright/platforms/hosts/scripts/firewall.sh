@@ -27,11 +27,11 @@ load_table() { # <file> <its text as base64>: the file is replaced only if the k
   firewall nft -f "$1"
 }
 
-enable_table() { systemctl -q enable "$1" && systemctl daemon-reload; } # <unit>
+enable_table() { systemctl -q --no-reload enable "$1" && systemctl daemon-reload; } # <unit>
 
 drop_table() { # <table> <unit> <unit's file> <drop-in> <other file>...
   if nft list table inet "$1" >/dev/null 2>&1; then firewall nft delete table inet "$1"; fi
-  systemctl -q disable "$2" 2>/dev/null
+  systemctl -q --no-reload disable "$2" 2>/dev/null
   systemctl reset-failed "$2" 2>/dev/null
   shift 2
   rm -f -- "$@" || return 1
