@@ -77,6 +77,11 @@ def parse_settings(reply: Reply) -> dict[str, str]:
     return dict(zip(texts[::2], texts[1::2], strict=False))
 
 
+def parse_clients(client_list: str) -> list[dict[str, str]]:
+    """The fields of each line of `CLIENT LIST`."""
+    return [dict(word.partition("=")[::2] for word in line.split()) for line in client_list.splitlines()]
+
+
 def inbound_peers(reply: Reply) -> frozenset[str] | None:
     """The IDs of the nodes that have a link to the server, from CLUSTER LINKS; None if it has refused that command."""
     if not isinstance(reply, list):

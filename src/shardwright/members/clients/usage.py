@@ -13,6 +13,7 @@ from functools import cache
 
 from shardwright.engines.acl_roles import allowed
 from shardwright.server.command_calls import Calls, calls_in
+from shardwright.server.replies import parse_clients
 
 MOST_CLIENTS = 5_000
 MOST_CHANNELS = 10_000
@@ -122,7 +123,7 @@ class Usage:
             drivers[SIDEKIQ if not driver.name and _origin(client) in workers else driver] += 1
             if not self.is_primary and _reads(client):
                 readers += 1
-        users = frozenset(client.get("user", "") for client in _clients(client_list))
+        users = frozenset(client.get("user", "") for client in parse_clients(client_list))
         return replace(self, drivers=dict(drivers), readers=readers, unlisted=0, users=users)
 
 
@@ -131,12 +132,8 @@ def worker_databases(client_list: str) -> list[int]:
     return sorted({_number(client, "db") for client in _applications(client_list) if _fetches_jobs(client)})
 
 
-def _clients(client_list: str) -> list[dict[str, str]]:
-    return [dict(word.partition("=")[::2] for word in line.split()) for line in client_list.splitlines()]
-
-
 def _applications(client_list: str) -> list[dict[str, str]]:
-    return [client for client in _clients(client_list) if _is_application(client)]
+    return [client for client in parse_clients(client_list) if _is_application(client)]
 
 
 def _fetches_jobs(client: Mapping[str, str]) -> bool:

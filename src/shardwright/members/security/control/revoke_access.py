@@ -24,7 +24,7 @@ from shardwright.model.security_steps import CloseSessions, DropPasswords, Revoc
 from shardwright.model.wire import Command, Silence, refusal_of
 from shardwright.ports import TIMEOUT, Answer
 from shardwright.server.logins import listed_users
-from shardwright.server.replies import text_of
+from shardwright.server.replies import parse_clients, text_of
 from shardwright.server.restore_access import is_restoring
 from shardwright.server.sidecar_user import only_watches
 from shardwright.spec.model import Security
@@ -154,7 +154,7 @@ class Revocations:
         questions = {seat: (("CLIENT", "LIST"),) for seat, member in members.items() if member.ending}
         for seat, answer in self._ask(questions).items():
             if not isinstance(answer, Silence) and not refusal_of(answer):
-                members[seat] = replace(members[seat], clients=[*map(_fields, text_of(answer[0]).splitlines())])
+                members[seat] = replace(members[seat], clients=parse_clients(text_of(answer[0])))
         return members
 
     def _is_ready(self, step: Revocation, member: Member, taken: Collection[Revocation]) -> bool:
@@ -187,7 +187,3 @@ class Revocations:
         if not requests:
             return {}
         return self.rotation.transport_with_working_logins(self._all).ask(requests, timeout=TIMEOUT)
-
-
-def _fields(line: str) -> dict[str, str]:
-    return dict(word.partition("=")[::2] for word in line.split())

@@ -14,7 +14,7 @@ from shardwright.model.report import Finding, Severity
 from shardwright.model.seat import Seat
 from shardwright.model.wire import Command, Silence
 from shardwright.ports import TIMEOUT, Transport
-from shardwright.server.replies import printable, text_of
+from shardwright.server.replies import parse_clients, printable, text_of
 
 MANY_CLIENTS = 1_000
 _CLIENTS: Command = ("CLIENT", "LIST", "TYPE", "normal")
@@ -28,8 +28,7 @@ def monitor_findings(servers: Mapping[Seat, ObservedServer], transport: Transpor
     for seat, answer in transport.ask(dict.fromkeys(suspects, (_CLIENTS,)), timeout=TIMEOUT).items():
         if isinstance(answer, Silence) or not isinstance(answer[0], bytes):
             continue  # other checks report that
-        for line in text_of(answer[0]).splitlines():
-            client = dict(field.partition("=")[::2] for field in line.split())
+        for client in parse_clients(text_of(answer[0])):
             if "O" in client.get("flags", ""):
                 yield _finding(seat, client)
 
