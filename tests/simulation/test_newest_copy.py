@@ -166,6 +166,7 @@ def without_connections():
     with (
         patch.multiple(start, **unused),
         patch.multiple(stages, importing_when_idle=nullcontext, prove=unused["prove"], save_moved_data=unused["prove"]),
+        patch.object(stages, "check_survival", unused["prove"]),  # the model has no spec that could be edited
         patch.object(recovery, "hints_of", lambda _: no_backups),
     ):
         yield
