@@ -16,7 +16,16 @@ from tests.scripts.checkout import Checkout
 
 pytestmark = pytest.mark.engine
 DATA = "src/shardwright/engines/data"
-LISTED = {"appendonly", "appendfsync", "databases", "maxmemory", "save", "replica-priority", "slave-priority"}
+LISTED = {
+    "appendonly",
+    "appendfsync",
+    "cluster-port",
+    "databases",
+    "maxmemory",
+    "save",
+    "replica-priority",
+    "slave-priority",
+}
 UNLISTED = {"key-load-delay", "list-max-ziplist-entries"}
 
 
