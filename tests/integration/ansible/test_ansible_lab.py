@@ -412,7 +412,7 @@ class TestFailures:
 
         lab.faults.block_port(hosts[1], 16379, hosts[0])
         closed = cluster.play("-vvv")
-        explained(closed, "bus-port-closed", "h1:6379", "h2:6379", f"{hosts[1].address}:16379")
+        explained(closed, "firewall-blocks-member", f"h1 to {hosts[1].address}:16379")
         lab.faults.heal(hosts[1])
         last = cluster.play()
         assert last.code == 0, last

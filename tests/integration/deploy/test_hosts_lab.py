@@ -407,7 +407,7 @@ def test_a_bus_port_closed_one_way_is_named_by_pair(lab: Lab, three: Deployed) -
     one, two, _ = three.hosts
     lab.faults.block_port(two, 16379, one)
     result = three.run()
-    explained(result, 5, "bus-port-closed", f"{one.name}:6379", f"{two.name}:6379", f"{two.address}:16379")
+    explained(result, 5, "firewall-blocks-member", f"{one.name} to {two.address}:16379")
     lab.faults.heal(two)
     assert three.run().proved
 
