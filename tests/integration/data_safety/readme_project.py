@@ -40,7 +40,8 @@ def writing(project, acknowledged):
 
     def write():
         number = next(numbers)
-        with suppress(redis.RedisError, RedisClusterException):
+        # redis-py 8.2 raises an AttributeError if it is redirected to a server that has just left its map.
+        with suppress(redis.RedisError, RedisClusterException, AttributeError):
             cluster.set(f"written-{number}", number)
             acknowledged[f"written-{number}"] = str(number)
 
