@@ -100,6 +100,7 @@ def using(library, version=""):
         (using("Lettuce", "6.6.0"), [Reset(REPLICA, 0), Shutdown(REPLICA)], "Lettuce 6", "and 1 server stops"),
         (using("jedis", "7.0.0"), [HAND_OVER], "Jedis pipelines", "2 connections, and 1 primary hands over"),
         (using("go-redis(,go1.25.1)"), [Reset(REPLICA, 0)], "go-redis", "2 connections, and 1 server is reset"),
+        (using("node-redis"), [Reset(REPLICA, 0)], "node-redis in a cluster", "and 1 server is reset"),
         (using(""), [MOVE], "unknown libraries", "have 2 connections, and 6,001 slots move"),
         (using("home-made"), [restart(PRIMARY)], "unknown libraries", "a primary restarts"),
         (Servers(clients=[line("cluster|slots")]), [MOVE], "unknown libraries", "have 1 connection,"),

@@ -103,6 +103,14 @@ WEAKNESSES = (
         "set ClusterStateReloadInterval to a few seconds",
     ),
     Weakness(
+        "node-redis in a cluster",
+        "node-redis",
+        "node-redis",
+        Event.RESET,
+        "A client that reads the topology there at that moment keeps failing with 'Cannot read properties of undefined'",
+        "after a TypeError, create the cluster client again",
+    ),
+    Weakness(
         "redis-py subscribers",
         "redis-py",
         "redis-py",
