@@ -12,8 +12,12 @@ from tests.kit.fake_kubernetes.runs import PASSWORDS, Deployment, deployed
 from tests.kit.fake_kubernetes.stepped_reconciler import stepped_reconciler
 
 from shardwright.errors import PlanError
+from shardwright.members.security.revocations import Member
 from shardwright.model.consent import hazards_of
 from shardwright.model.run import Command
+from shardwright.server.accounts import users_of
+from shardwright.server.replies import parse_clients
+from shardwright.spec.model import Security
 
 OLD, NEW = PASSWORDS["NEXT"], "the-third-password-0123456789"
 SHOP = {"users": {"shop": {"role": "app", "password": {"env": "NEXT"}}}}
@@ -70,6 +74,16 @@ def test_the_login_ends_at_once_and_the_sessions_wait_for_a_consent(edit):
     assert deployment.deploy(edit, allow=("disconnects-clients",)).report.healthy
     assert server.open_sessions == []
     assert drift(deployment, edit) == set()
+
+
+@pytest.mark.parametrize(
+    ("fields", "counts"),
+    [("cmd=role lib-name=", False), ("cmd=role lib-name=redis-py", True), ("cmd=get lib-name=", True)],
+)
+def test_the_connection_by_which_the_reconciler_asks_for_roles_is_no_session(fields, counts):
+    users = users_of([b"user admin on nopass ~* &* +@all"])
+    member = Member(users, Security(), clients=parse_clients(f"id=7 name= flags=N user=admin {fields}"))
+    assert bool(member.sessions("admin")) is counts
 
 
 def test_a_removal_that_waits_for_its_consent_can_be_reverted():

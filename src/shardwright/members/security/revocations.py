@@ -85,8 +85,11 @@ class Member:
         sessions = []
         for client in self.clients or ():
             is_member = _is_link(client) or client.get("name", "").startswith("sentinel-")
-            # One connection has listed them. And until its first command, each has the user default.
-            if client.get("user") == user and not is_member and client.get("cmd") not in ("client|list", "NULL"):
+            # One connection has listed them, and the reconciler keeps one to ask for roles. Libraries name themselves.
+            command = client.get("cmd")
+            is_ours = command == "client|list" or (command == "role" and not client.get("lib-name"))
+            # Until its first command, each connection has the user default.
+            if client.get("user") == user and not is_member and not is_ours and command != "NULL":
                 sessions.append(client)
         return sessions
 
