@@ -69,6 +69,7 @@ class ServerLoad:
         child: the process that saves for it, if any.
         good_replicas: replicas within `min-replicas-max-lag`; None if it needs none to accept writes.
         expiring_fields: whether a field of a hash has a time to live.
+        libraries: number of function libraries.
         clock: its time, in seconds since 1970; None if that was not read. It is in the section ``server``.
     """
 
@@ -105,6 +106,7 @@ class ServerLoad:
     child: SaveChild | None = None
     good_replicas: int | None = None
     expiring_fields: bool = False
+    libraries: int = 0
     clock: float | None = field(default=None, compare=False)
 
     @property
@@ -150,6 +152,7 @@ class ServerLoad:
             cut_off=_number(info, "client_output_buffer_limit_disconnections"),
             counts_cut_off="client_output_buffer_limit_disconnections" in info,
             save_seconds=max(_number(info, "rdb_last_bgsave_time_sec"), _number(info, "aof_last_rewrite_time_sec")),
+            libraries=_number(info, "number_of_libraries"),
             paused=info.get("paused_actions", "none") != "none",
             replicated=_number(info, "total_net_repl_input_bytes"),
             rewrite=AofRewrite.of(info),

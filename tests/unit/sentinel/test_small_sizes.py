@@ -16,6 +16,7 @@ from shardwright.frontends.cli import main
 from shardwright.modes.sentinel.plan import plan
 from shardwright.modes.sentinel.state import State
 from shardwright.modes.sentinel.verify import verify
+from shardwright.server.load import ServerLoad
 from shardwright.spec.load import loads
 
 HEAD = "name: ha\nengine: valkey\nsecurity: {password: {env: PASSWORD}}\n"
@@ -72,6 +73,15 @@ def test_a_restart_without_persistence_needs_a_second_consent() -> None:
     made = plan(topology, state)
     assert [phase.name for phase in made.phases] == ["restart"]
     assert [hazard.code for hazard in made.hazards] == ["restarts-without-replica", "restart-loses-keys"]
+
+
+@pytest.mark.parametrize("libraries", [0, 1])
+def test_a_restart_without_persistence_and_keys_asks_for_the_functions(libraries: int) -> None:
+    topology = environment(ONE + "persistence: {aof: false, save: []}").mode.topology
+    load = ServerLoad.of({"number_of_libraries": str(libraries)})
+    running = alone(settings=dict(topology.settings), keys=0, load=load)
+    made = plan(topology, replace(running, outdated={A: ("its binary was replaced",)}))
+    assert [hazard.code for hazard in made.hazards] == ["restarts-without-replica", *["restart-loses-keys"] * libraries]
 
 
 @pytest.mark.parametrize(

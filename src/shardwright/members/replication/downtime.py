@@ -60,13 +60,14 @@ def hazards_without_successor(
         new_settings: what the run sets live before the primary goes down. That decides what it saves.
     """
     yield Hazard(HazardKind.RESTARTS_WITHOUT_REPLICA, subject, outage, way_out=way_out)
-    if not view.keys:
+    if not (view.keys or view.load.libraries):
         return
     settings = {**view.settings, **dict(new_settings)}
     is_changed = any(settings.get(name) != view.settings.get(name) for name in ("appendonly", "save", ON_EXIT))
     condition = "with the new settings, " if is_changed else ""
     if key_loss and keeps_nothing(view, new_settings):
-        yield Hazard(HazardKind.RESTART_LOSES_KEYS, subject, condition + key_loss)
+        functions = "; its functions are lost, too" if view.load.libraries else ""
+        yield Hazard(HazardKind.RESTART_LOSES_KEYS, subject, condition + key_loss + functions)
     elif storage_loss:
         yield storage_hazard(subject, storage_loss)
     elif skips_last_save(settings, aof=_has_aof(view, new_settings)):
