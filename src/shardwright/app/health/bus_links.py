@@ -10,7 +10,7 @@ from collections.abc import Mapping, Sequence
 from shardwright.app.session import Session
 from shardwright.errors import choices
 from shardwright.model.option_words import DEPLOY_LINE
-from shardwright.model.plan import Meet, steps_of
+from shardwright.model.plan import Meet
 from shardwright.model.report import Finding, Report, Severity
 from shardwright.model.seat import Seat
 from shardwright.model.wire import Silence
@@ -45,7 +45,7 @@ def link_findings(session: Session, report: Report) -> list[Finding]:
         seats, node_timeout = _identities(members, context.transport)
         limit = 0.0 if errors else node_timeout + SPARE
         wait = Wait(context.clock, limit, 0.2, longest_pause=1.0, progress=session.progress, phase="verify")
-        should_greet = any(isinstance(step, Meet) for step in steps_of(session.steps.all_phases))
+        should_greet = any(isinstance(step, Meet) for phase in session.steps.all_phases for step in phase.steps)
 
         def look() -> list[tuple[str, str]]:
             nonlocal should_greet
