@@ -10,7 +10,6 @@ from __future__ import annotations
 
 import hashlib
 import json
-from base64 import b64decode
 from collections.abc import Collection, Iterable, Iterator, Mapping
 
 from shardwright.errors import about
@@ -20,7 +19,7 @@ from shardwright.model.report import Finding, Severity
 from shardwright.platforms.kubernetes.coming_restarts import NewService, Reason, concerns
 from shardwright.platforms.kubernetes.containers import SIDECAR_PASSWORD, sidecar_secret
 from shardwright.platforms.kubernetes.control.client.api import Api, Object
-from shardwright.platforms.kubernetes.control.own_objects import read_objects
+from shardwright.platforms.kubernetes.control.own_objects import files_in, read_objects
 from shardwright.platforms.kubernetes.manifests import tls_secret
 from shardwright.platforms.kubernetes.pod_names import declared_names
 from shardwright.platforms.kubernetes.pods import PodState, container_statuses
@@ -85,8 +84,7 @@ def pods_with_scripts(api: Api, cluster: str, wanted: Mapping[str, str] | None) 
 
 
 def _scripts_of(secret: Object) -> dict[str, str]:
-    data = secret.get("data") or {}
-    return {name: b64decode(text).decode(errors="replace") for name, text in data.items() if name != SIDECAR_PASSWORD}
+    return {name: text for name, text in files_in(secret).items() if name != SIDECAR_PASSWORD}
 
 
 def _scripts_note(pod: Object, secret: Object, scripts: Mapping[str, str]) -> str:
